@@ -16,6 +16,7 @@ import { applyRetention, findExpired } from '../../backup/retention.js';
 import { readRunTimes, writeRunTimes } from '../../backup/run-times.js';
 import { encodeSegment, identifyEntry } from '../../backup/segment.js';
 import type { Target } from '../../backup/targets/target.js';
+import { longTest } from '../support/size.js';
 import { setEntry, temporaryTarget } from './archive.js';
 
 const range = (from: number, to: number): number[] =>
@@ -215,7 +216,7 @@ test('of two clusters that claim an empty target at once, one gets it', async (t
   t.deepEqual(winners, [(await readMarker(target))?.clusterId]);
 });
 
-test('property: wrong clocks neither make retention delete much, nor stop it', (t) => {
+longTest('property: wrong clocks neither make retention delete much, nor stop it', (t) => {
   const [hourMs, dayMs] = [3_600_000, 86_400_000];
   const wrong = fc.tuple(fc.nat(99), fc.integer({ min: -9000, max: 9000 }), fc.boolean());
   fc.assert(

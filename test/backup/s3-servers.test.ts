@@ -46,7 +46,7 @@ test('S3: AWS_CA_BUNDLE names a private authority', async (t) => {
     });
 });
 
-test('S3: requests share a tunnel through HTTPS_PROXY, and still check the certificate', async (t) => {
+longTest('S3: requests share a tunnel through HTTPS_PROXY, and still check the certificate', async (t) => {
   const [{ s3, env }, proxy] = await Promise.all([startSecureS3(t), startProxy(t)]);
   await storeAndRead(t, openS3(t, s3, { ...env, HTTPS_PROXY: proxy.url }));
   const { host, hostname } = new URL(s3.endpoint);

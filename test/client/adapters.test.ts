@@ -12,7 +12,7 @@ import { rateLimitStore } from 'quorumkv-client/rate-limit';
 import { expressSessionStore, fastifySessionStore } from 'quorumkv-client/session';
 import { createAdapter } from 'quorumkv-client/socket.io';
 import { waitFor } from '../support/wait-for.js';
-import { longTest, tableTest } from '../support/size.js';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { shareClock, startProxiedNode } from './proxied-node.js';
 import { problem } from './scripted-server.js';
@@ -81,7 +81,7 @@ test('express-session: a session lasts while it is used, and expires with its co
   t.is((await request('/user')).text, 'nobody');
 });
 
-test('express-session: every form of cookie keeps a login for as long as it says', async (t) => {
+longTest.serial('express-session: every form of cookie keeps a login for as long as it says', async (t) => {
   const { kv } = await setUp(t);
   const forms: [change: object, hours: number][] = [
     ...[false, null, undefined].flatMap((none): [object, number][] => [
@@ -115,21 +115,24 @@ test('express-session: every form of cookie keeps a login for as long as it says
   }
 });
 
-test('express-session: a session is stored as by JSON.stringify, even with an error in it', async (t) => {
-  const { store, readActive } = await startSessions(t);
-  const data = { cookie: { expires: null, originalMaxAge: Infinity }, flash: { error: [new Error('no')] } };
-  t.falsy(await new Promise((resolve) => store.set('id', data, resolve)));
-  t.deepEqual(
-    (await readActive()).map(([, { value }]) => String(value)),
-    [JSON.stringify(data)],
-  );
-});
+longTest.serial(
+  'express-session: a session is stored as by JSON.stringify, even with an error in it',
+  async (t) => {
+    const { store, readActive } = await startSessions(t);
+    const data = { cookie: { expires: null, originalMaxAge: Infinity }, flash: { error: [new Error('no')] } };
+    t.falsy(await new Promise((resolve) => store.set('id', data, resolve)));
+    t.deepEqual(
+      (await readActive()).map(([, { value }]) => String(value)),
+      [JSON.stringify(data)],
+    );
+  },
+);
 
 for (const [what, path] of [
   ['touches', '/slow'],
   ['saves', '/slow?change'],
 ] as const)
-  tableTest(
+  longTest(
     `express-session: a request that ${what} its session after a logout does not undo it`,
     async (t) => {
       const { request, pending, readActive } = await startSessions(t);
@@ -202,18 +205,21 @@ longTest('express-rate-limit: a request that is skipped does not count', async (
   t.is(await first.limiter.getKey(''), undefined);
 });
 
-test('the store for rate limits leaves no counter without an expiry, and resets only its own', async (t) => {
-  const { node, kv } = await setUp(t);
-  const store = rateLimitStore(kv, { prefix: 'limits/' });
-  await t.throwsAsync(store.increment('a'), { message: /no windowMs/ });
-  store.init({ windowMs: 1000 });
-  await store.decrement('ended');
-  await store.increment('a');
-  await kv.set('limits/other', '');
-  t.deepEqual([...(await node.entries()).keys()], ['limits/hits/1000/dynamic/a', 'limits/other']);
-  await store.resetAll();
-  t.deepEqual([...(await node.entries()).keys()], ['limits/other']);
-});
+longTest.serial(
+  'the store for rate limits leaves no counter without an expiry, and resets only its own',
+  async (t) => {
+    const { node, kv } = await setUp(t);
+    const store = rateLimitStore(kv, { prefix: 'limits/' });
+    await t.throwsAsync(store.increment('a'), { message: /no windowMs/ });
+    store.init({ windowMs: 1000 });
+    await store.decrement('ended');
+    await store.increment('a');
+    await kv.set('limits/other', '');
+    t.deepEqual([...(await node.entries()).keys()], ['limits/hits/1000/dynamic/a', 'limits/other']);
+    await store.resetAll();
+    t.deepEqual([...(await node.entries()).keys()], ['limits/other']);
+  },
+);
 
 longTest('express-rate-limit: limiters with another window or limit have their own counters', async (t) => {
   const { kv } = await setUp(t);
@@ -241,7 +247,7 @@ longTest('express-rate-limit: limiters with another window or limit have their o
   t.like(await createLimiter(HOUR_MS, 3).store.get('127.0.0.1'), { totalHits: 4 });
 });
 
-test('express-rate-limit: limits that are strings have their own counters', async (t) => {
+longTest.serial('express-rate-limit: limits that are strings have their own counters', async (t) => {
   const { kv } = await setUp(t);
   const hits = [];
   for (const limit of ['100', '5', 5]) {
@@ -270,30 +276,37 @@ test('a store without a limiter resets the counters of all limiters with its pre
 });
 
 for (const skewMs of [-90_000, 90_000])
-  test(`sessions and Keyv entries last their time if the application's clock is off by ${skewMs} ms`, async (t) => {
-    const { node, kv } = await setUp(t);
-    const { now } = Date;
-    Date.now = () => now() + skewMs;
-    const [cache, store] = [new KeyvQuorum(kv), expressSessionStore(kv, session)];
-    const sessions = { get: promisify(store.get), set: promisify(store.set), touch: promisify(store.touch) };
-    const createSession = () => ({ cookie: { expires: new Date(Date.now() + 60_000) } }) as never;
-    await cache.set('duration', 'v', 60_000);
-    await cache.set('date', 'v', Date.now() + 60_000);
-    await sessions.set('id', createSession());
-    const read = async () => [
-      ...(await cache.hasMany(['duration', 'date'])),
-      (await sessions.get('id')) !== null,
-    ];
-    await node.pass(40_000);
-    t.deepEqual(await read(), [true, true, true]);
-    await sessions.touch('id', createSession());
-    await node.pass(40_000);
-    t.deepEqual(await read(), [false, false, true]);
-    await node.pass(21_000);
-    t.deepEqual(await read(), [false, false, false]);
-  });
+  longTest.serial(
+    `sessions and Keyv entries last their time if the application's clock is off by ${skewMs} ms`,
+    async (t) => {
+      const { node, kv } = await setUp(t);
+      const { now } = Date;
+      Date.now = () => now() + skewMs;
+      const [cache, store] = [new KeyvQuorum(kv), expressSessionStore(kv, session)];
+      const sessions = {
+        get: promisify(store.get),
+        set: promisify(store.set),
+        touch: promisify(store.touch),
+      };
+      const createSession = () => ({ cookie: { expires: new Date(Date.now() + 60_000) } }) as never;
+      await cache.set('duration', 'v', 60_000);
+      await cache.set('date', 'v', Date.now() + 60_000);
+      await sessions.set('id', createSession());
+      const read = async () => [
+        ...(await cache.hasMany(['duration', 'date'])),
+        (await sessions.get('id')) !== null,
+      ];
+      await node.pass(40_000);
+      t.deepEqual(await read(), [true, true, true]);
+      await sessions.touch('id', createSession());
+      await node.pass(40_000);
+      t.deepEqual(await read(), [false, false, true]);
+      await node.pass(21_000);
+      t.deepEqual(await read(), [false, false, false]);
+    },
+  );
 
-test('the stores accept a prefix that ends in a letter', async (t) => {
+longTest.serial('the stores accept a prefix that ends in a letter', async (t) => {
   const { node, kv } = await setUp(t);
   const limits = rateLimitStore(kv, { prefix: 'limit' });
   limits.init({ windowMs: HOUR_MS, limit: 5, passOnStoreError: true });
@@ -333,7 +346,7 @@ test('compareAndSet replaces only a session that has the expected generation', a
   await t.throwsAsync(replace('b', 'b'), { code: 'ENOENT' });
 });
 
-test('a logout succeeds where there is no room for its marker', async (t) => {
+longTest.serial('a logout succeeds where there is no room for its marker', async (t) => {
   const { node, server, kv } = await setUp(t);
   const store = fastifySessionStore(kv);
   await promisify(store.set.bind(store))('id', {});

@@ -53,7 +53,7 @@ for (const [name, [read, trips]] of Object.entries(READS))
     t.is(node.service.revision(), revision);
   });
 
-test('fenced transactions that only read share their checks, which take no entry', async (t) => {
+longTest('fenced transactions that only read share their checks, which take no entry', async (t) => {
   const { node, kv, countRequests } = await setUp(t);
   const lock = await kv.lock('lock', { ttlMs: '1h' });
   const revision = node.service.revision();

@@ -2,12 +2,13 @@
 
 import test from 'ava';
 import { codecs, ConflictError, KVClient } from 'quorumkv-client';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { CLIENT_DEFAULTS, clientOf, errorOf, held } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { broken, granted } from './scripted-server.js';
 
-test('values of every codec are sent in a batch, as they were at the call', async (t) => {
+longTest('values of every codec are sent in a batch, as they were at the call', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
   const options = { endpoints: node.address, ...CLIENT_DEFAULTS, ...PIPELINED };

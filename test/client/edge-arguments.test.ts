@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { type Codec, codecs } from 'quorumkv-client';
 import { structured } from 'quorumkv-client/structured';
 import { z } from 'zod';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -79,7 +80,7 @@ test('an increment by a bigint is told to pass a number', async (t) => {
   await t.throwsAsync(kv.increment('n', 0.5), { message: /count fractions/ });
 });
 
-test('a compare refuses to order the numbers of a built-in codec, and no other values', async (t) => {
+longTest('a compare refuses to order the numbers of a built-in codec, and no other values', async (t) => {
   const kv = await connect(t);
   const holds = async (codec: Codec<unknown>, operator: '<' | '>' | '!=', value: unknown) =>
     (await kv.namespace('', { codec }).transaction({ compares: [{ key: 'n', operator, value }] })).succeeded;
@@ -106,7 +107,7 @@ test('a compare refuses to order the numbers of a built-in codec, and no other v
   t.true((await counters.transaction({ compares: [{ key: 'n', operator: '>', version: 0 }] })).succeeded);
 });
 
-test('a Date and bytes may come from another realm', async (t) => {
+longTest('a Date and bytes may come from another realm', async (t) => {
   const kv = await connect(t);
   const date = runInNewContext("new Date('2100-01-01')") as Date;
   await kv.set('a', 'v', { expiresAt: date });

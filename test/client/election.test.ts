@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import test from 'ava';
 import { codecs, ConflictError, KVClient } from 'quorumkv-client';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf } from './helpers.js';
 import { problem } from './scripted-server.js';
@@ -26,7 +27,7 @@ test('a candidate that loses the race for a free key watches the winner, without
   await (await second).resign();
 });
 
-test('a candidate watches a leader that was elected before the history begins', async (t) => {
+longTest('a candidate watches a leader that was elected before the history begins', async (t) => {
   const store = await startProxiedNode(t);
   const paths: string[] = [];
   const node = await store.serve((response, seen, socket) => {
@@ -61,7 +62,7 @@ test('resigning a leadership that has ended does nothing', async (t) => {
   t.false(leadership.isLeader());
 });
 
-test('a leadership is lost if the key is set to a value that the codec refuses', async (t) => {
+longTest('a leadership is lost if the key is set to a value that the codec refuses', async (t) => {
   const node = await (await startProxiedNode(t)).serve();
   const kv = new KVClient(node.address, { codec: codecs.json<{ name: string }>() });
   t.teardown(() => kv.close());

@@ -7,6 +7,7 @@ import type { KVClient } from 'quorumkv-client';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { rateLimitStore } from 'quorumkv-client/rate-limit';
 import { expressSessionStore, fastifySessionStore } from 'quorumkv-client/session';
+import { longTest } from '../support/size.js';
 import { clientOf, errorOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -31,7 +32,7 @@ function openViews(kv: KVClient) {
   };
 }
 
-test('the token is not shown by a client, its handles, its adapters or its errors', async (t) => {
+longTest('the token is not shown by a client, its handles, its adapters or its errors', async (t) => {
   const node = await (await startProxiedNode(t)).serve();
   const kv = clientOf(t, node.address, { auth: { token: SECRET } });
   await using lock = await kv.lock('lock');

@@ -97,7 +97,7 @@ test('a revert undoes a creation or a whole transaction, in the order of the cal
   t.deepEqual([entry?.value, entry?.ttlMs !== undefined], ['2', false]);
 });
 
-test('a revert says when it leaves the key as it was, and does not skip back', async (t) => {
+longTest('a revert says when it leaves the key as it was, and does not skip back', async (t) => {
   const { admin: kv } = await start(t);
   const { revision } = await kv.set('a', 'good');
   for (const value of ['bad', 'bad']) await kv.set('a', value);
@@ -172,26 +172,29 @@ test("a revert's ttlMs replaces the key's expiry and lease, and a deletion can't
   t.deepEqual(await kv.revert('new', { ttlMs: null }), { type: 'delete' });
 });
 
-test('a revert changes nothing if its version is unknown or gone, or if the key changes meanwhile', async (t) => {
-  const { service, admin, compact } = await start(t);
-  const { revision } = await admin.set('a', '1');
-  const other = await admin.set('b', '');
-  await admin.set('a', '2');
-  t.like(await t.throwsAsync(admin.revert('a', { to: other.revision })), { field: 'to' });
+longTest(
+  'a revert changes nothing if its version is unknown or gone, or if the key changes meanwhile',
+  async (t) => {
+    const { service, admin, compact } = await start(t);
+    const { revision } = await admin.set('a', '1');
+    const other = await admin.set('b', '');
+    await admin.set('a', '2');
+    t.like(await t.throwsAsync(admin.revert('a', { to: other.revision })), { field: 'to' });
 
-  const keyHistory = service.keyHistory.bind(service);
-  service.keyHistory = (...args) => keyHistory(...args).finally(() => service.put('a', '3'));
-  await t.throwsAsync(admin.revert('a'), { name: 'ConflictError' });
-  service.keyHistory = keyHistory;
+    const keyHistory = service.keyHistory.bind(service);
+    service.keyHistory = (...args) => keyHistory(...args).finally(() => service.put('a', '3'));
+    await t.throwsAsync(admin.revert('a'), { name: 'ConflictError' });
+    service.keyHistory = keyHistory;
 
-  await compact();
-  for (const options of [{}, { to: revision }])
-    await t.throwsAsync(admin.revert('a', options), { name: 'CompactedError' });
-  await t.throwsAsync(admin.revert('missing'), { name: 'CompactedError' });
-  t.is(await admin.get('a'), '3');
-});
+    await compact();
+    for (const options of [{}, { to: revision }])
+      await t.throwsAsync(admin.revert('a', options), { name: 'CompactedError' });
+    await t.throwsAsync(admin.revert('missing'), { name: 'CompactedError' });
+    t.is(await admin.get('a'), '3');
+  },
+);
 
-test('all verbs work in a namespace, and a revert repairs a value that the codec refuses', async (t) => {
+longTest('all verbs work in a namespace, and a revert repairs a value that the codec refuses', async (t) => {
   const { admin } = await start(t);
   const kv = admin.namespace('config/', { codec: codecs.json<{ port: number }>() });
   await admin.keepHistory('flags/');
@@ -271,7 +274,7 @@ longTest('an expiry has no author, the end of a lease has, and renewals and jobs
   t.like(await admin.historyRules(), [{ changes: 4 }]);
 });
 
-test('a rule that overlaps another, or has invalid limits, is refused', async (t) => {
+longTest('a rule that overlaps another, or has invalid limits, is refused', async (t) => {
   const { admin, get } = await start(t);
   await admin.keepHistory('config/');
   for (const prefix of ['conf', 'config/a'])

@@ -1,6 +1,5 @@
 /** A request that its sender has given up arrives after the client's next call. */
 
-import test from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { REAL_LIMITS } from '../../apps/testing/cluster/settings.js';
 import type { KVClient } from '../../client/client.js';
@@ -129,7 +128,7 @@ longTest('a late attempt of the gateway does not pause a queue again', async (t)
   t.true((await network.run(isPaused(kv))).value);
 });
 
-test('a resume that changes nothing still rules out a pause that has timed out', async (t) => {
+longTest('a resume that changes nothing still rules out a pause that has timed out', async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const deliver = network.holdNextWrite();
   await t.throwsAsync(network.run(kv.queue('q').pause({ timeoutMs: 100 })), { code: 'timeout' });
@@ -138,22 +137,25 @@ test('a resume that changes nothing still rules out a pause that has timed out',
   t.falsy((await network.run(isPaused(kv))).value);
 });
 
-test("a new client's revocation that has timed out can't end the lease that it grants next", async (t) => {
-  const { network, kv } = await startFaultyNetwork();
-  await network.run(grant(kv));
-  await network.run(revoke(kv));
-  const client = network.connect({});
-  let deliver: (() => Promise<number | undefined>) | undefined;
-  // The write to hold back is the one after the request that opens a session.
-  network.delayMs = ({ url }) => {
-    if (url.endsWith(PATHS.openSession)) deliver ??= network.holdNextWrite();
-    return 0;
-  };
-  await t.throwsAsync(network.run(client.leases.revoke('7', { timeoutMs: 100 })), { code: 'timeout' });
-  await network.run(grant(client));
-  t.is(await deliver?.(), 409);
-  t.deepEqual((await network.run(listLeases(kv))).value, ['7']);
-});
+longTest(
+  "a new client's revocation that has timed out can't end the lease that it grants next",
+  async (t) => {
+    const { network, kv } = await startFaultyNetwork();
+    await network.run(grant(kv));
+    await network.run(revoke(kv));
+    const client = network.connect({});
+    let deliver: (() => Promise<number | undefined>) | undefined;
+    // The write to hold back is the one after the request that opens a session.
+    network.delayMs = ({ url }) => {
+      if (url.endsWith(PATHS.openSession)) deliver ??= network.holdNextWrite();
+      return 0;
+    };
+    await t.throwsAsync(network.run(client.leases.revoke('7', { timeoutMs: 100 })), { code: 'timeout' });
+    await network.run(grant(client));
+    t.is(await deliver?.(), 409);
+    t.deepEqual((await network.run(listLeases(kv))).value, ['7']);
+  },
+);
 
 for (const autoPipeline of [true, false])
   for (const end of ['times out', 'is aborted'])
@@ -178,7 +180,7 @@ for (const autoPipeline of [true, false])
       },
     );
 
-test("a registration's update that has timed out can't undo a return to the old value", async (t) => {
+longTest("a registration's update that has timed out can't undo a return to the old value", async (t) => {
   const { network, kv } = await startFaultyNetwork({}, WITHOUT_BACKOFF);
   const registration = (await network.run(kv.register('service', 'a', { ttlMs: '1h' }))).value;
   const deliver = network.holdNextWrite();
@@ -188,7 +190,7 @@ test("a registration's update that has timed out can't undo a return to the old 
   t.is((await network.run(kv.get('service'))).value, 'a');
 });
 
-test('a write that times out while its retry waits for a token stays ahead of the next', async (t) => {
+longTest('a write that times out while its retry waits for a token stays ahead of the next', async (t) => {
   let tokenMs = 0;
   const token = () =>
     new Promise<string>((resolve) => network.platform.clock.after(tokenMs, () => resolve('t')));
@@ -312,7 +314,7 @@ longTest('a lease is revoked even if the session has expired, and a response is 
   t.deepEqual((await network.run(listLeases(kv))).value, []);
 });
 
-test("the gateway adds no session to the SDK's background revocations", async (t) => {
+longTest("the gateway adds no session to the SDK's background revocations", async (t) => {
   const { network, kv } = await startFaultyNetwork();
   const gateway = createGateway({ endpoints: network.endpoints }, network.platform);
   await network.run(grant(kv));

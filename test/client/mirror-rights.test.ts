@@ -1,8 +1,8 @@
 /** A mirror has the keys that its client may read now, whatever the rights were at its start. */
 
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { KVClient, type MirrorChange } from 'quorumkv-client';
-import { startCluster } from '../support/cluster.js';
+import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { shared } from '../support/shared-fixture.js';
 import { longTest, tableTest } from '../support/size.js';
 import { waitFor } from '../support/wait-for.js';
@@ -10,7 +10,12 @@ import { waitFor } from '../support/wait-for.js';
 const node = shared(async (scope) => {
   const token = 'administrator-0123456789';
   const auth = { clients: [{ name: 'root', token, rights: 'admin' }], peerSecret: 'peers-0123456789-abc' };
-  const { urls: endpoints } = await startCluster(scope, { nodes: 1, settings: { auth } });
+  const nodes = await testNodes(scope, 1);
+  const server = nodes[0]!;
+  server.settings = { auth };
+  server.start(peersOf(nodes));
+  await server.waitUntilReady();
+  const endpoints = server.address;
   const admin = new KVClient({ endpoints, auth: { token } });
   scope.teardown(() => admin.close());
   return { endpoints, admin };
@@ -64,7 +69,7 @@ for (const [name, { before, after, keys }] of Object.entries(CASES)) {
   });
 }
 
-test.serial('a mirror reports the keys that new rights add and hide, and no others', async (t) => {
+longTest.serial('a mirror reports the keys that new rights add and hide, and no others', async (t) => {
   const user = await createUser(['web/']);
   const { mirror, changes } = await openMirror(t, user);
   await user.allow('');
@@ -87,7 +92,7 @@ longTest.serial('a sync with the token of another user gives the keys of that us
   t.deepEqual([...mirror.keys()], ['api/x']);
 });
 
-test.serial('a sync without any right says so, and works again with the next right', async (t) => {
+longTest.serial('a sync without any right says so, and works again with the next right', async (t) => {
   const user = await createUser(['web/']);
   const { mirror } = await openMirror(t, user);
   await user.allow();

@@ -123,7 +123,7 @@ longTest('a cache has the bytes of the last valid values, which each start decod
   t.deepEqual([Object.fromEntries(numbers), invalid], [{ digit: 1, new: 2 }, ['digit', 'byte']]);
 });
 
-test('a start takes only the invalid keys from the cache', async (t) => {
+longTest('a start takes only the invalid keys from the cache', async (t) => {
   const { store, node, kv, cache } = await setUp(t);
   const [writer, numbers] = [kv.namespace('n/'), kv.namespace('n/', { codec: codecs.json() })];
   const start = async (options: MirrorOptions) => {
@@ -184,7 +184,7 @@ test('a token function that fails leaves the cache of a mirror alone', async (t)
   t.not(cache.text, '');
 });
 
-test('a mirror does not start from a cache that is damaged, or that another has saved', async (t) => {
+longTest('a mirror does not start from a cache that is damaged, or that another has saved', async (t) => {
   const { store, node, kv, cache } = await setUp(t);
   const warnings = collectWarnings(t, /mirror .* was not used/);
   const other = clientOf(t, (await store.serve(OUTAGE)).address, { retry: { attemptsMax: 1 } });

@@ -189,7 +189,7 @@ test('a mirror refuses writes, and ends with its client', async (t) => {
   t.deepEqual([mirror.get('a'), mirror.isConnected, mirror.error?.code], [2, false, 'closed']);
 });
 
-test('a mirror keeps a value until its key is valid again or deleted', async (t) => {
+longTest('a mirror keeps a value until its key is valid again or deleted', async (t) => {
   const { kv } = await setUp(t);
   await kv.atomic().set('n/mended', '1').set('n/deleted', '1').set('n/never', '{').commit();
   const invalid: string[] = [];

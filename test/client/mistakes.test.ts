@@ -3,6 +3,7 @@
 import { runInNewContext } from 'node:vm';
 import test, { type ExecutionContext } from 'ava';
 import { codecs } from 'quorumkv-client';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -10,7 +11,7 @@ async function connect(t: ExecutionContext) {
   return clientOf(t, (await (await startProxiedNode(t)).serve()).address);
 }
 
-test('an undefined prefix is rejected, and an empty or omitted one covers all keys', async (t) => {
+longTest('an undefined prefix is rejected, and an empty or omitted one covers all keys', async (t) => {
   const kv = await connect(t);
   await kv.set('bob/secret', '1');
   const prefix = undefined as never;
@@ -48,31 +49,34 @@ test('a watch names the forms of its target and its position', async (t) => {
   t.throws(() => kv.watch({ key: 'k' }, { after: '7' }), { message: /fromRevision/ });
 });
 
-test("a write over the client's own lock, leadership or registration is refused while it lasts", async (t) => {
-  const kv = await connect(t);
-  const inner = kv.namespace('in/');
-  const holders = [
-    [() => inner.lock('k'), /client's lock; use another key/],
-    [() => inner.election('k').campaign('me'), /client's leadership; use another key/],
-    [() => inner.register('k', 'me'), /call registration\.update/],
-  ] as const;
-  const writes: (() => unknown)[] = [
-    () => kv.set('in/k', 'data'),
-    () => inner.update('k', () => 'data'),
-    () => inner.atomic().set('k', 'data').commit(),
-    () => inner.transact((tx) => void tx.set('k', 'data')),
-  ];
-  for (const [acquire, message] of holders) {
-    const held = await acquire();
-    for (const write of writes) await t.throwsAsync(async () => await write(), { message }, String(write));
-    await t.throwsAsync(inner.set('k', 'data', { ifAbsent: true }), { code: 'revision-mismatch' });
-    await held[Symbol.asyncDispose]();
-    await inner.set('k', 'data');
-    t.true(await inner.delete('k'));
-  }
-  await kv.semaphore('pool', 2).acquire();
-  await t.notThrowsAsync(kv.set('pool', 'the name of a semaphore is not its key'));
-});
+longTest(
+  "a write over the client's own lock, leadership or registration is refused while it lasts",
+  async (t) => {
+    const kv = await connect(t);
+    const inner = kv.namespace('in/');
+    const holders = [
+      [() => inner.lock('k'), /client's lock; use another key/],
+      [() => inner.election('k').campaign('me'), /client's leadership; use another key/],
+      [() => inner.register('k', 'me'), /call registration\.update/],
+    ] as const;
+    const writes: (() => unknown)[] = [
+      () => kv.set('in/k', 'data'),
+      () => inner.update('k', () => 'data'),
+      () => inner.atomic().set('k', 'data').commit(),
+      () => inner.transact((tx) => void tx.set('k', 'data')),
+    ];
+    for (const [acquire, message] of holders) {
+      const held = await acquire();
+      for (const write of writes) await t.throwsAsync(async () => await write(), { message }, String(write));
+      await t.throwsAsync(inner.set('k', 'data', { ifAbsent: true }), { code: 'revision-mismatch' });
+      await held[Symbol.asyncDispose]();
+      await inner.set('k', 'data');
+      t.true(await inner.delete('k'));
+    }
+    await kv.semaphore('pool', 2).acquire();
+    await t.notThrowsAsync(kv.set('pool', 'the name of a semaphore is not its key'));
+  },
+);
 
 test('a bound outside the prefix, and a key outside a mirror, are rejected', async (t) => {
   const kv = await connect(t);
@@ -148,7 +152,7 @@ test('common refusals name their remedies', async (t) => {
   for (const [call, message] of calls) await t.throwsAsync(async () => await call(), { message });
 });
 
-test('deleting a prefix that ends in a letter or digit needs allowOverlap', async (t) => {
+longTest('deleting a prefix that ends in a letter or digit needs allowOverlap', async (t) => {
   const kv = await connect(t);
   const prefix = 'users/1';
   const deletions = [

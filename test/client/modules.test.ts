@@ -30,7 +30,7 @@ test('require and import return the same module', async (t) => {
   t.is(stdout.trim(), 'true true ClosedError closed');
 });
 
-test('the joined files have each class once, and the names of the source', async (t) => {
+longTest('the joined files have each class once, and the names of the source', async (t) => {
   const names = (await readdir('client/dist/node')).filter((name) => name.endsWith('.js'));
   const texts = await Promise.all(names.map((name) => readFile(join('client/dist/node', name), 'utf8')));
   t.is(texts.filter((text) => /class KVError |KVError = class/.test(text)).length, 1);

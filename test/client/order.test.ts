@@ -66,7 +66,7 @@ async function setUp(t: ExecutionContext) {
   return { store, node, kv, delay };
 }
 
-test('an increment follows the set before it', async (t) => {
+longTest('an increment follows the set before it', async (t) => {
   const { kv } = await setUp(t);
   const [, counter] = await Promise.all([kv.set('n', '10'), kv.increment('n')]);
   t.deepEqual([counter, await kv.get('n')], [11, '11']);
@@ -101,7 +101,7 @@ longTest('calls of one turn keep their order, although every other response is l
   t.deepEqual(await Promise.all(calls.map((call) => call(kv.namespace('racing/')))), expected);
 });
 
-test('a read that is repeated does not see a later write', async (t) => {
+longTest('a read that is repeated does not see a later write', async (t) => {
   const { store, node, kv } = await setUp(t);
   await kv.set('k', 'old');
   node.script(store.loseResponse, store.step);
@@ -164,7 +164,7 @@ longTest('transactions of both forms on one counter share a request with jobs', 
   t.deepEqual([await kv.get('n'), (await queue.stats()).waiting], ['160', 160]);
 });
 
-test('jobs whose response is lost are added once, also if the first of them was aborted', async (t) => {
+longTest('jobs whose response is lost are added once, also if the first of them was aborted', async (t) => {
   const { store, node, kv } = await setUp(t);
   const [queue, stop, lost] = [kv.queue('q'), new AbortController(), held(store.loseResponse)];
   node.script(lost.step, store.step);

@@ -1,6 +1,5 @@
 /** What an error says when several nodes have failed in different ways. */
 
-import test from 'ava';
 import { originOf } from '../../apps/testing/http/transport.js';
 import { KVClient } from '../../client/client.js';
 import { KVError } from '../../client/errors.js';
@@ -44,7 +43,7 @@ longTest('a bad certificate comes first in the error, whichever endpoint was tri
   }
 });
 
-test('a member that is known as localhost and by its IP address has one short entry', async (t) => {
+longTest('a member that is known as localhost and by its IP address has one short entry', async (t) => {
   const ports = [8080, 8090, 8100];
   const { network } = await startFaultyNetwork();
   const refuse = (address: string) =>

@@ -329,7 +329,7 @@ longTest(
   },
 );
 
-test('large values are not sent in one batch beyond its limit', async (t) => {
+longTest('large values are not sent in one batch beyond its limit', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
   const kv = clientOf(t, node.address, PIPELINED);
@@ -339,31 +339,34 @@ test('large values are not sent in one batch beyond its limit', async (t) => {
   t.true(node.seen.every((seen) => seen.path === '/set' || opsOf(seen).length <= 2));
 });
 
-test('reads of one pipeline have the same consistency, and stale ones are spread over the nodes', async (t) => {
-  const store = await startProxiedNode(t);
-  const nodes = await Promise.all([store.serve(), store.serve()]);
-  const kv = clientOf(
-    t,
-    nodes.map(({ address }) => address),
-    PIPELINED,
-  );
-  const lease = { consistency: 'lease' } as const;
-  await kv.set('session', 'is open');
-  await Promise.all([kv.get('a'), kv.get('b'), kv.get('c', lease), kv.get('d', lease), kv.set('e', '1')]);
-  const seen = nodes.flatMap((node) => node.seen);
-  t.deepEqual(
-    seen
-      .slice(1)
-      .map(({ query }) => query.get('consistency'))
-      .toSorted(),
-    ['lease', null],
-  );
-  const stale = { consistency: 'stale' } as const;
-  for (let i = 0; i < 4; i += 1) await Promise.all([kv.get('a', stale), kv.get('b', stale)]);
-  for (const node of nodes) {
-    t.is(node.seen.filter(({ query }) => query.get('consistency') === 'stale').length, 2);
-  }
-});
+longTest(
+  'reads of one pipeline have the same consistency, and stale ones are spread over the nodes',
+  async (t) => {
+    const store = await startProxiedNode(t);
+    const nodes = await Promise.all([store.serve(), store.serve()]);
+    const kv = clientOf(
+      t,
+      nodes.map(({ address }) => address),
+      PIPELINED,
+    );
+    const lease = { consistency: 'lease' } as const;
+    await kv.set('session', 'is open');
+    await Promise.all([kv.get('a'), kv.get('b'), kv.get('c', lease), kv.get('d', lease), kv.set('e', '1')]);
+    const seen = nodes.flatMap((node) => node.seen);
+    t.deepEqual(
+      seen
+        .slice(1)
+        .map(({ query }) => query.get('consistency'))
+        .toSorted(),
+      ['lease', null],
+    );
+    const stale = { consistency: 'stale' } as const;
+    for (let i = 0; i < 4; i += 1) await Promise.all([kv.get('a', stale), kv.get('b', stale)]);
+    for (const node of nodes) {
+      t.is(node.seen.filter(({ query }) => query.get('consistency') === 'stale').length, 2);
+    }
+  },
+);
 
 test('getMany takes one round trip, regardless of autoPipeline', async (t) => {
   const store = await startProxiedNode(t);
@@ -387,7 +390,7 @@ test('getMany reports an invalid key, and leaves no other failure unhandled', as
   await new Promise(setImmediate);
 });
 
-test('a response that is not a pipeline response leaves its writes unknown', async (t) => {
+longTest('a response that is not a pipeline response leaves its writes unknown', async (t) => {
   for (const step of [ok({}), ok({ results: [] }), ok({ results: [{ status: 200 }, 'x'] })]) {
     const node = await scripted(t, step);
     const kv = clientOf(t, node.address, PIPELINED);

@@ -53,7 +53,7 @@ longTest(
   },
 );
 
-test('queue: enqueues that wait for an earlier request share the next one, unless aborted', async (t) => {
+longTest('queue: enqueues that wait for an earlier request share the next one, unless aborted', async (t) => {
   const { node, server, kv, countRequests } = await setUp(t);
   const { step, release } = held(node.step);
   server.script(step);
@@ -77,7 +77,7 @@ test('queue: enqueues that wait for an earlier request share the next one, unles
   t.deepEqual([values, countRequests(/enqueue|settle|pipeline/)], [['sent', 'a', 'b', 'c'], 2]);
 });
 
-test('queue: a job that is refused does not fail those that were enqueued with it', async (t) => {
+longTest('queue: a job that is refused does not fail those that were enqueued with it', async (t) => {
   const { kv } = await setUp(t);
   const queue = kv.queue('mail');
   const results = await Promise.allSettled([
@@ -178,7 +178,7 @@ function traced<T>(digit: string, task: (traceparent: string) => T): T {
   }
 }
 
-test('queue: jobs that share a request each carry the trace of their own call', async (t) => {
+longTest('queue: jobs that share a request each carry the trace of their own call', async (t) => {
   const { kv } = await setUp(t);
   const queue = kv.queue('mail');
   await Promise.all([
@@ -194,7 +194,7 @@ test('queue: jobs that share a request each carry the trace of their own call', 
   for (const { traceparent = 'none', value } of jobs) t.is(traceparent, value);
 });
 
-test('queue: an error without a working onError becomes a warning', async (t) => {
+longTest('queue: an error without a working onError becomes a warning', async (t) => {
   const { kv } = await setUp(t);
   const queue = kv.queue('mail', { maxAttempts: 1 });
   const fail = (): Promise<never> => Promise.reject(new Error('no mailbox'));
@@ -210,7 +210,7 @@ test('queue: an error without a working onError becomes a warning', async (t) =>
   }
 });
 
-test('queue: a namespace has queues of its own, and a transaction may enqueue into any', async (t) => {
+longTest('queue: a namespace has queues of its own, and a transaction may enqueue into any', async (t) => {
   const { node, kv } = await setUp(t);
   const shop = kv.namespace('shop:', { codec: codecs.json<number>() });
   const [inner, outer] = [shop.queue('mail'), kv.queue('mail')];

@@ -1,12 +1,11 @@
 /** `KV-Session` on the routes whose commands the node builds. */
 
-import test from 'ava';
 import type { Method } from '../../api/operations/operation.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import type { KVClient } from '../../client/client.js';
 import { type FaultyNetwork, startFaultyNetwork } from './faulty-network.js';
-import { longTest } from '../support/size.js';
+import { longTest, tableTest } from '../support/size.js';
 
 type Request = readonly [method: Method, path: string, body?: object];
 
@@ -114,7 +113,7 @@ async function readState(kv: KVClient): Promise<unknown> {
 }
 
 for (const [name, { prepare, request, between }] of Object.entries(CASES))
-  test(`${name}: a repeat on another node gets the first result, and changes nothing`, async (t) => {
+  tableTest(`${name}: a repeat on another node gets the first result, and changes nothing`, async (t) => {
     const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
     if (prepare !== undefined) await network.run(prepare(kv));
     const send = await openSession(network);
@@ -129,7 +128,7 @@ for (const [name, { prepare, request, between }] of Object.entries(CASES))
     t.deepEqual((await network.run(readState(kv))).value, state);
   });
 
-test('a late copy of a refused change is refused too, after the cause is gone', async (t) => {
+longTest('a late copy of a refused change is refused too, after the cause is gone', async (t) => {
   const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
   const send = await openSession(network);
   const request: Request = ['PUT', '/auth/users/alice', { roles: ['reader'] }];
@@ -151,7 +150,7 @@ longTest('the SDK repeats the revocation of a token whose response is lost', asy
   await t.throwsAsync(network.run(kv.auth.revokeToken('alice', token.id)), { code: 'auth-conflict' });
 });
 
-test('no session stores a new token', async (t) => {
+longTest('no session stores a new token', async (t) => {
   const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
   await network.run(setUser(kv));
   const send = await openSession(network);
@@ -159,7 +158,7 @@ test('no session stores a new token', async (t) => {
   t.not(await create(), await create());
 });
 
-test('a number belongs to one request', async (t) => {
+longTest('a number belongs to one request', async (t) => {
   const { network, kv } = await startFaultyNetwork({}, {}, WITH_USERS);
   const send = await openSession(network);
   const tooOld = await send(GRANT, '0/0;fence');

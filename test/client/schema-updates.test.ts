@@ -40,7 +40,7 @@ for (const [name, { strict, loose }] of Object.entries(LIBRARIES))
     t.deepEqual(writeBack(strict, stored, true), [{ n: 1 }, { n: 2 }]);
   });
 
-test('overwriting a key whose field was dropped is refused, whatever the new value', async (t) => {
+longTest('overwriting a key whose field was dropped is refused, whatever the new value', async (t) => {
   const { kv, users } = await connect(t);
   const bob = { user: 'bob' };
   await t.throwsAsync(
@@ -93,19 +93,22 @@ longTest('other writes pass, and get no field that the schema has hidden', async
   }
 });
 
-test('a rename keeps every field with a loose schema, and drops the unknown ones with allowLoss', async (t) => {
-  const { kv } = await connect(t);
-  for (const [codec, expected] of [
-    [codecs.schema(User.loose()), ADA],
-    [codecs.schema(User, { allowLoss: true }), '{"user":"ada"}'],
-  ] as [Codec<unknown>, string][]) {
-    await kv.set('u/ada', ADA);
-    await kv
-      .namespace('u/', { codec })
-      .transact(async (tx) => tx.set('new', await tx.get('ada')).delete('ada'));
-    t.deepEqual(await kv.getMany(['u/ada', 'u/new']), [undefined, expected]);
-  }
-});
+longTest(
+  'a rename keeps every field with a loose schema, and drops the unknown ones with allowLoss',
+  async (t) => {
+    const { kv } = await connect(t);
+    for (const [codec, expected] of [
+      [codecs.schema(User.loose()), ADA],
+      [codecs.schema(User, { allowLoss: true }), '{"user":"ada"}'],
+    ] as [Codec<unknown>, string][]) {
+      await kv.set('u/ada', ADA);
+      await kv
+        .namespace('u/', { codec })
+        .transact(async (tx) => tx.set('new', await tx.get('ada')).delete('ada'));
+      t.deepEqual(await kv.getMany(['u/ada', 'u/new']), [undefined, expected]);
+    }
+  },
+);
 
 test('a normalized value is written as the schema returns it, even if that equals a fallback', (t) => {
   const plan = z.enum(['free', 'pro']).catch('free');
@@ -333,7 +336,7 @@ test('a migration needs allowLoss', (t) => {
     t.throws(() => codecs.schema(schema, options as object), { code: 'invalid-argument' });
 });
 
-test('the schema runs no more often for a long list than for a short one', (t) => {
+longTest('the schema runs no more often for a long list than for a short one', (t) => {
   const countRuns = (length: number) => {
     let runs = 0;
     const schema = z.preprocess(

@@ -4,6 +4,7 @@ import test from 'ava';
 import { codecs, type Codec, DELETE, type KVClient, type Queue, type StandardSchema } from 'quorumkv-client';
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
+import { longTest } from '../support/size.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf } from './helpers.js';
 
@@ -106,7 +107,7 @@ test('a default is drawn once, when the value is written', (t) => {
   t.deepEqual(store(z.object({ id: z.number().default(() => (drawn += 1)) }), {}), { id: 1 });
 });
 
-test('update and transact keep a transformed value, or refuse', async (t) => {
+longTest('update and transact keep a transformed value, or refuse', async (t) => {
   const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
   const euros = z.number().transform((amount) => Math.round(amount / 100));
   for (const [schema, input, output] of [
@@ -161,7 +162,7 @@ test('writes take the input type of a schema, and reads have its output type', a
   annotated[0].namespace<User>('users/', { codec: codecs.schema<User>(user) });
 });
 
-test('with onDecodeError, listings go on after a value that they can not decode', async (t) => {
+longTest('with onDecodeError, listings go on after a value that they can not decode', async (t) => {
   const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
   const numbers = kv.namespace('n/', { codec: codecs.schema(z.number()) });
   for (const [id, value] of Object.entries({ a: '1', b: 'broken', c: '3' })) {

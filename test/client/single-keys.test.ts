@@ -56,7 +56,7 @@ test('each method of the client is known to be on a single key, or not', (t) => 
   );
 });
 
-test('concurrent calls of each method on single keys share requests', async (t) => {
+longTest('concurrent calls of each method on single keys share requests', async (t) => {
   const server = await (await startProxiedNode(t)).serve();
   const kv = clientOf(t, server.address, { autoPipeline: true });
   for (const [name, call] of Object.entries(METHODS).filter(([name]) => !UNSHARED.includes(name))) {

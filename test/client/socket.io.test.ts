@@ -289,7 +289,7 @@ longTest(
   },
 );
 
-test('a server that starts shows its presence before its first message', async (t) => {
+longTest('a server that starts shows its presence before its first message', async (t) => {
   const node = await startProxiedNode(t);
   const kv = clientOf(t, (await node.serve()).address);
   const writes = kv.watch({ prefix: 'socket.io/' });

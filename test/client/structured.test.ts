@@ -148,7 +148,7 @@ test('the structured codec names what it refuses, and where', (t) => {
   t.throws(() => structured(undefined as never), { message: /Standard Schema/ });
 });
 
-test('any other value comes back as it went in, or is refused with a remedy', (t) => {
+longTest('any other value comes back as it went in, or is refused with a remedy', (t) => {
   const leaf = fc.oneof(
     { arbitrary: keptLeaf, weight: 9 },
     { arbitrary: fc.constantFrom(...REFUSED.map(([one]) => one)), weight: 1 },
@@ -334,7 +334,7 @@ longTest('the structured codec works in every kind of call', async (t) => {
   }
 });
 
-test('a namespace can switch from JSON, and its long numbers keep their digits', async (t) => {
+longTest('a namespace can switch from JSON, and its long numbers keep their digits', async (t) => {
   const kv = await connect(t);
   const Row = z.looseObject({ at: z.date().optional() });
   for (const one of [structured(), structured(Row)] as Codec<object>[]) {
@@ -347,7 +347,7 @@ test('a namespace can switch from JSON, and its long numbers keep their digits',
   }
 });
 
-test('structured(schema) validates, and refuses to write back what the schema dropped', async (t) => {
+longTest('structured(schema) validates, and refuses to write back what the schema dropped', async (t) => {
   const kv = await connect(t);
   const open = <V, I>(one: Codec<V, I>) => kv.namespace('v/', { codec: one });
   const dated = open(structured(v.object({ at: v.date() })));

@@ -8,6 +8,7 @@ import type { CallTrace } from 'quorumkv-client';
 import { gatewayFor } from '../apps/gateway/fake-node.js';
 import { blocksOf } from '../docs/blocks.js';
 import { startNode } from '../server/http/harness.js';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -42,7 +43,7 @@ test.serial('a traceparent reaches the log: by both transports, the gateway and 
   t.is(tracedIn(logged).length, 6);
 });
 
-test.serial('a subscriber runs outside the transaction whose call it is told of', async (t) => {
+longTest.serial('a subscriber runs outside the transaction whose call it is told of', async (t) => {
   const kv = clientOf(t, (await (await startProxiedNode(t)).serve()).address);
   const writes: Promise<unknown>[] = [];
   const events = ['start', 'end', 'asyncStart', 'asyncEnd'];
@@ -61,7 +62,7 @@ test.serial('a subscriber runs outside the transaction whose call it is told of'
   await Promise.all(writes);
 });
 
-test.serial(
+longTest.serial(
   'the recipe for OpenTelemetry gives each call a span, which the log of the node names',
   async (t) => {
     const { url, logged, service } = await startNode(t);

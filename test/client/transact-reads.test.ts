@@ -38,7 +38,7 @@ test.serial('parallel reads share their requests, also for the past', async (t) 
   t.is(server.seen.length, 2);
 });
 
-test.serial('only the first read of a run needs a majority', async (t) => {
+longTest.serial('only the first read of a run needs a majority', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   const [kv, other] = [cluster.client(), cluster.client()];
   await cluster.until(() => kv.atomic().set('a', 'old').set('b', 'old').set('c/1', 'old').commit());
@@ -53,7 +53,7 @@ test.serial('only the first read of a run needs a majority', async (t) => {
   t.deepEqual(await cluster.until(() => kv.transact(read)), ['old', 'old', undefined, 'c/1']);
 });
 
-test.serial("a read after a listing doesn't wait for a node that is cut off", async (t) => {
+longTest.serial("a read after a listing doesn't wait for a node that is cut off", async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   const kv = cluster.client();
   await cluster.until(() => kv.set('a', ''));
@@ -153,18 +153,21 @@ longTest.serial('a listing is refused if the client may not read a part of its r
   t.is(await admin.count(), 1);
 });
 
-test.serial('an expired key is missing, and costs a run only if an earlier read is outdated', async (t) => {
-  const node = await startProxiedNode(t);
-  const kv = clientOf(t, (await node.serve()).address);
-  for (const isChanged of [false, true]) {
-    await Promise.all([node.put('a', 'old'), node.put('brief', 'v', 100)]);
-    let runs = 0;
-    const seen = await kv.transact(async (tx) => {
-      const first = await tx.get('a');
-      if ((runs += 1) === 1 && isChanged) await node.put('a', 'new');
-      await node.pass(300);
-      return [first, await tx.get('brief')];
-    });
-    t.deepEqual([...seen, runs], isChanged ? ['new', undefined, 2] : ['old', undefined, 1]);
-  }
-});
+longTest.serial(
+  'an expired key is missing, and costs a run only if an earlier read is outdated',
+  async (t) => {
+    const node = await startProxiedNode(t);
+    const kv = clientOf(t, (await node.serve()).address);
+    for (const isChanged of [false, true]) {
+      await Promise.all([node.put('a', 'old'), node.put('brief', 'v', 100)]);
+      let runs = 0;
+      const seen = await kv.transact(async (tx) => {
+        const first = await tx.get('a');
+        if ((runs += 1) === 1 && isChanged) await node.put('a', 'new');
+        await node.pass(300);
+        return [first, await tx.get('brief')];
+      });
+      t.deepEqual([...seen, runs], isChanged ? ['new', undefined, 2] : ['old', undefined, 1]);
+    }
+  },
+);

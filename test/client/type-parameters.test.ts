@@ -31,27 +31,30 @@ test('a value of the wrong type is answered with the line that sets its codec', 
   t.notRegex(await refuse(kv, undefined), /codec/);
 });
 
-test('a queue compiles on a union of clients, with spread options, and with jobs that are not read', async (t) => {
-  const { address } = await (await startProxiedNode(t)).serve();
-  await using kv = new KVClient([address]);
-  const json = kv.namespace('j/', { codec: codecs.json<Mail>() });
-  for (const client of [kv, json]) t.like(await client.queue('q').stats(), { waiting: 0 });
+longTest(
+  'a queue compiles on a union of clients, with spread options, and with jobs that are not read',
+  async (t) => {
+    const { address } = await (await startProxiedNode(t)).serve();
+    await using kv = new KVClient([address]);
+    const json = kv.namespace('j/', { codec: codecs.json<Mail>() });
+    for (const client of [kv, json]) t.like(await client.queue('q').stats(), { waiting: 0 });
 
-  const shared: object = { codec: codecs.json() };
-  await using spread = new KVClient(address, { ...shared });
-  await spread.queue<Mail>('q').enqueue(mail);
-  await kv.queue<Mail>('q', { ...shared, maxAttempts: 2 }).enqueue(mail);
-  let replaced = kv;
-  replaced = kv.namespace('j/', { codec: codecs.json<string>() });
-  await replaced.queue<Mail>('q').enqueue(mail);
-  await t.throwsAsync(kv.queue<Mail>('q').enqueue(mail), { message: /codecs\.json/ });
+    const shared: object = { codec: codecs.json() };
+    await using spread = new KVClient(address, { ...shared });
+    await spread.queue<Mail>('q').enqueue(mail);
+    await kv.queue<Mail>('q', { ...shared, maxAttempts: 2 }).enqueue(mail);
+    let replaced = kv;
+    replaced = kv.namespace('j/', { codec: codecs.json<string>() });
+    await replaced.queue<Mail>('q').enqueue(mail);
+    await t.throwsAsync(kv.queue<Mail>('q').enqueue(mail), { message: /codecs\.json/ });
 
-  await kv.queue('ticks', { keepResultMs: '1m' }).enqueue('', { id: 'a' });
-  // oxlint-disable-next-line typescript/no-invalid-void-type -- programs write this
-  const worker = kv.queue<void>('ticks').work((job: Job<void>) => job.id);
-  t.is(await kv.queue('ticks').result('a'), 'a');
-  await worker.close();
-});
+    await kv.queue('ticks', { keepResultMs: '1m' }).enqueue('', { id: 'a' });
+    // oxlint-disable-next-line typescript/no-invalid-void-type -- programs write this
+    const worker = kv.queue<void>('ticks').work((job: Job<void>) => job.id);
+    t.is(await kv.queue('ticks').result('a'), 'a');
+    await worker.close();
+  },
+);
 
 test('the options of a client of strings may be undefined', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
@@ -80,7 +83,7 @@ test('generic factories of clients compile', async (t) => {
   }
 });
 
-test('the compiler accepts objects as jobs wherever there may be a codec', async (t) => {
+longTest('the compiler accepts objects as jobs wherever there may be a codec', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   await using plain = new KVClient(address);
   await using texts = new KVClient(address, { codec: codecs.json<string>() });

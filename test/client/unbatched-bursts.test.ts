@@ -127,7 +127,7 @@ for (const [name, call] of Object.entries(METHODS))
     t.deepEqual(await settle(repeat((key) => call(kv, key))), ['ok']);
   });
 
-test('a burst slows down for a node that cannot answer 128 requests within an attempt', async (t) => {
+longTest('a burst slows down for a node that cannot answer 128 requests within an attempt', async (t) => {
   const { kv, line, settle } = await setUp({ timeoutMs: 1000, retry: { attemptTimeoutMs: 350 } });
   line.capacity = 20;
   t.deepEqual(await settle(repeat((prefix) => kv.list({ prefix }).next())), ['ok']);

@@ -73,7 +73,7 @@ test('a set takes one condition', async (t) => {
   await assertProblem(t, await postJson(`${url}/set`, { ...set, ifAbsent: false }), 412, 'revision-mismatch');
 });
 
-test('an increment tells how long its key has left', async (t) => {
+longTest('an increment tells how long its key has left', async (t) => {
   const { kv, node, address } = await start(t);
   t.like(await kv.incrementEntry('n', 1, { ttlMs: 60_000 }), { key: 'n', value: 1, ttlMs: 60_000 });
   await node.pass(40_000);
@@ -99,17 +99,20 @@ test('concurrent updates lose nothing, and undefined stands for a missing key', 
   t.false(await lists.has('a'));
 });
 
-test('an update that returns undefined does not compile, and leaves an existing key as it is', async (t) => {
-  const { kv } = await start(t);
-  const orders = kv.namespace('orders/', { codec: codecs.json<{ paid: boolean }>() });
-  const pay = (key: string) =>
-    // @ts-expect-error The callback may return undefined.
-    orders.update(key, (order) => (order?.paid === false ? { paid: true } : undefined));
-  await orders.set('a', { paid: true });
-  await t.throwsAsync(pay('a'), { code: 'invalid-argument', message: /undefined for "a".*DELETE/ });
-  await pay('missing');
-  t.deepEqual(await orders.getMany(['a', 'missing']), [{ paid: true }, undefined]);
-});
+longTest(
+  'an update that returns undefined does not compile, and leaves an existing key as it is',
+  async (t) => {
+    const { kv } = await start(t);
+    const orders = kv.namespace('orders/', { codec: codecs.json<{ paid: boolean }>() });
+    const pay = (key: string) =>
+      // @ts-expect-error The callback may return undefined.
+      orders.update(key, (order) => (order?.paid === false ? { paid: true } : undefined));
+    await orders.set('a', { paid: true });
+    await t.throwsAsync(pay('a'), { code: 'invalid-argument', message: /undefined for "a".*DELETE/ });
+    await pay('missing');
+    t.deepEqual(await orders.getMany(['a', 'missing']), [{ paid: true }, undefined]);
+  },
+);
 
 test('an update that conflicts until its time is over changes nothing, and names its key', async (t) => {
   const { kv } = await start(t, { retry: { backoffBaseMs: 2e9, backoffMaxMs: 2e9 } });
@@ -137,7 +140,7 @@ longTest('updates of one key run once each, in their places among the other call
   t.deepEqual([value, isDeleted, runs, await kv.has('n')], ['100', true, 100, false]);
 });
 
-test('the function of an update may call the client, also on keys that wait for it', async (t) => {
+longTest('the function of an update may call the client, also on keys that wait for it', async (t) => {
   const { kv } = await start(t, { timeoutMs: 600_000 });
   await Promise.all([kv.set('a', 'a'), kv.set('b', 'b')]);
   const append = (key: string, other: string) =>

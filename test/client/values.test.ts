@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { codecs, InvalidArgumentError, KVClient, type KVClientOptions } from 'quorumkv-client';
 import { certificates } from '../support/certificates.js';
+import { longTest } from '../support/size.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { found, ok, scripted, written } from './scripted-server.js';
 
@@ -148,15 +149,18 @@ test('https to a server without TLS: the error explains it', async (t) => {
   t.regex((await errorOf(t, kv.get('k'))).message, /does not speak TLS; for plain HTTP/);
 });
 
-test('https to a server of an unknown authority: the error names the option, as programs call it, too', async (t) => {
-  const { certFile, keyFile } = await certificates(t);
-  const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => server.close());
-  const { port } = server.address() as AddressInfo;
-  const kv = clientOf(t, `https://127.0.0.1:${port}`, { retry: { ...QUICK, attemptsMax: 1 } });
-  t.regex((await errorOf(t, kv.get('k'))).message, /pass its CA certificate as tls.ca/);
-});
+longTest(
+  'https to a server of an unknown authority: the error names the option, as programs call it, too',
+  async (t) => {
+    const { certFile, keyFile } = await certificates(t);
+    const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.teardown(() => server.close());
+    const { port } = server.address() as AddressInfo;
+    const kv = clientOf(t, `https://127.0.0.1:${port}`, { retry: { ...QUICK, attemptsMax: 1 } });
+    t.regex((await errorOf(t, kv.get('k'))).message, /pass its CA certificate as tls.ca/);
+  },
+);
 
 test('keys and strings of every kind are transmitted unchanged', async (t) => {
   const node = await scripted(t, found('\ufeffbom \u2028 \u0000 \u{1f600}'));

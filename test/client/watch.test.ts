@@ -280,7 +280,7 @@ test('a response that is not a stream: the watch rejects', async (t) => {
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'bad-response');
 });
 
-test('a watch leaves no connection behind that switched to another protocol', async (t) => {
+longTest('a watch leaves no connection behind that switched to another protocol', async (t) => {
   const ends: Promise<unknown>[] = [];
   const node = await scripted(t, (response, seen, socket) => {
     ends.push(once(socket, 'close'));
@@ -292,7 +292,7 @@ test('a watch leaves no connection behind that switched to another protocol', as
   t.true(ends.length > 0);
 });
 
-test('a watch that gets a Retry-After tries another node at once, or gives up in time', async (t) => {
+longTest('a watch that gets a Retry-After tries another node at once, or gives up in time', async (t) => {
   const store = await startProxiedNode(t);
   const busy = await store.serve(problem('shutting-down', { retryAfter: 3600 }));
   const node = await store.serve();

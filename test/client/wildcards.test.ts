@@ -1,6 +1,7 @@
 /** A prefix such as `users/*` would silently match nothing. */
 
 import test from 'ava';
+import { longTest } from '../support/size.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode } from './proxied-node.js';
 
@@ -33,7 +34,7 @@ test('a channel that ends in * is rejected, unless the * is literal', async (t) 
   t.like((await literal.next()).value, { channel: 'room.*', value: 'hi' });
 });
 
-test('a key may end in *, and so may a prefix with literalPrefixes', async (t) => {
+longTest('a key may end in *, and so may a prefix with literalPrefixes', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const kv = clientOf(t, address);
   await kv.set('certs/*', 'pem');

@@ -59,7 +59,7 @@ test('paths: ~ is the home directory, in every kind of setting', (t) => {
   );
 });
 
-test('paths: one that means something else is refused, and not shown', (t) => {
+longTest('paths: one that means something else is refused, and not shown', (t) => {
   const meanings = {
     'a home directory': ['~hunter2/backups'],
     'a variable': [

@@ -6,6 +6,7 @@ import { PATHS } from '../../api/paths.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { problem } from '../client/scripted-server.js';
 import { waitFor } from '../support/wait-for.js';
+import { longTest } from '../support/size.js';
 import { blocksOf, readPage } from './blocks.js';
 import { EXAMPLE_FILES, GUIDE, importExamples, openBrowser, recordPresence } from './changes-guide.js';
 
@@ -44,7 +45,7 @@ test('the guide to changes is short, and shows the logic of its examples as it i
   );
 });
 
-test('the presence example reports a late device, and the differences after a reload', async (t) => {
+longTest('the presence example reports a late device, and the differences after a reload', async (t) => {
   const { node, kv, miss, report } = await setUp(t);
   await report(kv, 'a');
   const events = await recordPresence(t, kv);
@@ -84,7 +85,7 @@ test('the consumer example counts once despite an unknown outcome, and reloads',
   await counter.close();
 });
 
-test('the feed example sends whole transactions, resumes, and resets a lost browser', async (t) => {
+longTest('the feed example sends whole transactions, resumes, and resets a lost browser', async (t) => {
   const { kv, miss } = await setUp(t);
   await kv.set('outages/a', '1');
   const browser = await openBrowser(t, kv);

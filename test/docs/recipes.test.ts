@@ -2,7 +2,6 @@
 
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import test from 'ava';
 import { transformSync } from 'esbuild';
 import express from 'express';
 import session from 'express-session';
@@ -28,45 +27,48 @@ interface Logins {
   readonly logOutEverywhere: (user: string) => Promise<unknown>;
 }
 
-test('the recipe for a logout ends all sessions of one user, also those in use or in a login', async (t) => {
-  const text = findBlock('client/STORES.md', 'logOutEverywhere');
-  const { install } = await importSource<{ install: (kv: KVClient, app: express.Express) => Logins }>(
-    `${text.replace('const logouts', 'export function install(kv, app) { $&')}
+longTest(
+  'the recipe for a logout ends all sessions of one user, also those in use or in a login',
+  async (t) => {
+    const text = findBlock('client/STORES.md', 'logOutEverywhere');
+    const { install } = await importSource<{ install: (kv: KVClient, app: express.Express) => Logins }>(
+      `${text.replace('const logouts', 'export function install(kv, app) { $&')}
     return { logIn, logOutEverywhere }; }`,
-  );
-  const kv = new KVClient([(await (await startProxiedNode(t)).serve()).address]);
-  t.teardown(() => kv.close());
-  const store = expressSessionStore(kv, session);
-  const app = express().use(session({ store, secret: 's', resave: false, saveUninitialized: false }));
-  const { logIn, logOutEverywhere } = install(kv, app);
-  const held: (() => void)[] = [];
-  app.use(async (request, response) => {
-    const hold = async (): Promise<void> => {
-      if ('slow' in request.query) await new Promise<void>((resolve) => void held.push(resolve));
-    };
-    await (request.path === '/login' ? logIn(request, String(request.headers['user']), hold) : hold());
-    const data: session.Session & { login?: { user: string }; visits?: number } = request.session;
-    data.visits = (data.visits ?? 0) + 1;
-    response.send(data.login?.user ?? 'nobody');
-  });
-  const server = app.listen(0, '127.0.0.1');
-  t.teardown(() => server.close().closeAllConnections());
-  await once(server, 'listening');
-  const open = () => createBrowser(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  const [laptop, phone, tablet] = [open(), open(), open()];
+    );
+    const kv = new KVClient([(await (await startProxiedNode(t)).serve()).address]);
+    t.teardown(() => kv.close());
+    const store = expressSessionStore(kv, session);
+    const app = express().use(session({ store, secret: 's', resave: false, saveUninitialized: false }));
+    const { logIn, logOutEverywhere } = install(kv, app);
+    const held: (() => void)[] = [];
+    app.use(async (request, response) => {
+      const hold = async (): Promise<void> => {
+        if ('slow' in request.query) await new Promise<void>((resolve) => void held.push(resolve));
+      };
+      await (request.path === '/login' ? logIn(request, String(request.headers['user']), hold) : hold());
+      const data: session.Session & { login?: { user: string }; visits?: number } = request.session;
+      data.visits = (data.visits ?? 0) + 1;
+      response.send(data.login?.user ?? 'nobody');
+    });
+    const server = app.listen(0, '127.0.0.1');
+    t.teardown(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    const open = () => createBrowser(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const [laptop, phone, tablet] = [open(), open(), open()];
 
-  await Promise.all([laptop('/login'), phone('/login'), laptop('/login', 'bob')]);
-  t.deepEqual([await laptop('/'), await phone('/')], ['200 ada', '200 ada']);
-  const late = [phone('/?slow'), tablet('/login?slow')];
-  await waitFor('both requests are in progress', () => held.length === 2);
-  await logOutEverywhere('ada');
-  for (const release of held) release();
-  await Promise.all(late);
-  for (const browser of [laptop, phone, tablet]) t.is(await browser('/'), '200 nobody');
-  t.is(await laptop('/', 'bob'), '200 bob');
-  await phone('/login');
-  t.deepEqual([await phone('/'), await laptop('/')], ['200 ada', '200 nobody']);
-});
+    await Promise.all([laptop('/login'), phone('/login'), laptop('/login', 'bob')]);
+    t.deepEqual([await laptop('/'), await phone('/')], ['200 ada', '200 ada']);
+    const late = [phone('/?slow'), tablet('/login?slow')];
+    await waitFor('both requests are in progress', () => held.length === 2);
+    await logOutEverywhere('ada');
+    for (const release of held) release();
+    await Promise.all(late);
+    for (const browser of [laptop, phone, tablet]) t.is(await browser('/'), '200 nobody');
+    t.is(await laptop('/', 'bob'), '200 bob');
+    await phone('/login');
+    t.deepEqual([await phone('/'), await laptop('/')], ['200 ada', '200 nobody']);
+  },
+);
 
 longTest('the recipe that waits for queues misses no job that moves between them', async (t) => {
   const text = findBlock('docs/applications/testing-your-application.md', 'waitUntilIdle');

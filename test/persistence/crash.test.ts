@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
-import test from 'ava';
 import { claimDirectory } from '../../persistence/directory/claim.js';
 import type { Engine } from '../../persistence/engine/engine.js';
 import { StorageError } from '../../persistence/errors.js';
@@ -13,7 +12,7 @@ import type { StateBatch } from '../../persistence/state-store.js';
 import { openDiskStateStore } from '../../persistence/state/disk-state-store.js';
 import { ALL, readOf } from '../support/contracts/log-store.js';
 import { appliedAt, scanOf, valuesOf, written } from '../support/contracts/state-store.js';
-import { bySize, tableTest } from '../support/size.js';
+import { bySize, longTest, tableTest } from '../support/size.js';
 import { inTemporaryDirectory, unexpected } from './directories.js';
 import { onEachEngine } from './engines.js';
 
@@ -113,7 +112,7 @@ onEachEngine((engine) => {
     }),
   );
 
-  tableTest(`${engine.name}: a directory in use is refused, until its process has ended`, (t) =>
+  longTest(`${engine.name}: a directory in use is refused, until its process has ended`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       // For a moment within a replacement, neither the old state nor the new one is open.
       const writer = startWriter(dataDir, engine, 'keep');
@@ -141,7 +140,7 @@ onEachEngine((engine) => {
     }),
   );
 
-  test(`${engine.name}: a failed write is reported once, and no callback follows`, (t) =>
+  tableTest(`${engine.name}: a failed write is reported once, and no callback follows`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       const directory = path.join(dataDir, 'state');
       const errors: StorageError[] = [];
@@ -187,5 +186,6 @@ onEachEngine((engine) => {
       t.is(errors[0]?.fault, 'write');
       t.true(errors[0]?.message.includes(directory));
       t.is(callbacksAfter, 0);
-    }));
+    }),
+  );
 });

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import test from 'ava';
 import { appended, entriesOf, hardState } from '../support/contracts/log-store.js';
+import { longTest } from '../support/size.js';
 import { temporaryDirectory } from './directories.js';
 import type { OpenedStorage } from './test-data.js';
 import { closed, openOn } from './test-data.js';
@@ -14,7 +14,7 @@ function newestOf({ log }: OpenedStorage): WeakRef<object> {
   return new WeakRef(log.recovered.tail.at(-1)!);
 }
 
-test('the newest entries are freed once the core has them', async (t) => {
+longTest('the newest entries are freed once the core has them', async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
   const first = await openOn(dataDir, 'classic-level');

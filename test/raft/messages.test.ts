@@ -259,7 +259,7 @@ const UNCALLED: Message[] = [
   { type: 'requestVoteResponse', from: 'c', to: 'b', term: TERM, granted: true },
 ];
 
-test('unsolicited answers, and those of unknown nodes, change nothing', (t) => {
+longTest('unsolicited answers, and those of unknown nodes, change nothing', (t) => {
   for (const message of UNCALLED) {
     const cluster = quiet();
     const before = snapshot(cluster, message.to);

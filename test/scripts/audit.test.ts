@@ -6,6 +6,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
+import { longTest } from '../support/size.js';
 
 interface Component {
   readonly name: string;
@@ -157,7 +158,7 @@ test('a package that was bundled into a vendored file has a component of its own
   );
 });
 
-test('the notices name esbuild for the helpers that Rolldown has taken from it', (t) => {
+longTest('the notices name esbuild for the helpers that Rolldown has taken from it', (t) => {
   const esbuild = readComponents().find(({ name }) => name === 'esbuild');
   const withHelpers = listBuiltFiles().filter(
     (file) => /\.[cm]?js$/.test(file) && /^var __(defProp|commonJS)/m.test(read(file)),

@@ -315,17 +315,20 @@ test('when the leader refuses an operation, later ones on its key are refused', 
   t.is(await timesApplied(t, cluster, leader, 'a'), 2);
 });
 
-test('if the leader is lost, writes of a pipeline are unknown, and later ones on their keys are not started', async (t) => {
-  const cluster = await startCluster();
-  const leader = await cluster.leader();
-  const others = cluster.followers();
-  const outcomes = leader.service.pipeline([setOf('a', '1'), get('a'), get('b')], 'linearizable');
-  cluster.partitionConsensus([leader], others);
-  const { outcomes: decided } = await cluster.clock.until(outcomes, 'the pipeline', 20_000);
-  const [set, after] = decided.map(textOf);
-  t.regex(set!, /^(timeout|leadership-lost) unknown$/);
-  t.regex(after!, /^(timeout|leadership-lost) not-applied$/);
-});
+longTest(
+  'if the leader is lost, writes of a pipeline are unknown, and later ones on their keys are not started',
+  async (t) => {
+    const cluster = await startCluster();
+    const leader = await cluster.leader();
+    const others = cluster.followers();
+    const outcomes = leader.service.pipeline([setOf('a', '1'), get('a'), get('b')], 'linearizable');
+    cluster.partitionConsensus([leader], others);
+    const { outcomes: decided } = await cluster.clock.until(outcomes, 'the pipeline', 20_000);
+    const [set, after] = decided.map(textOf);
+    t.regex(set!, /^(timeout|leadership-lost) unknown$/);
+    t.regex(after!, /^(timeout|leadership-lost) not-applied$/);
+  },
+);
 
 longTest("the size of a pipeline's answer is limited", async (t) => {
   const cluster = await startCluster({ size: 1, raft: { uncommittedBytesMax: 1e9 } });

@@ -12,7 +12,7 @@ const NO_TLS = { certFile: '', keyFile: '', caFile: '', clientCaFile: '' };
 const DAY_MS = 24 * 60 * 60 * 1000;
 const NO_AUTH = { clients: [], peerSecret: '', open: false };
 
-test('invalid or missing certificates and keys are reported with their setting', async (t) => {
+longTest('invalid or missing certificates and keys are reported with their setting', async (t) => {
   const { certFile, keyFile, caFile } = await certificates(t);
   const other = await certificates(t);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-pem-'));

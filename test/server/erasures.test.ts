@@ -5,6 +5,7 @@ import { RARE_SNAPSHOTS } from '../../apps/testing/memory/snapshots.js';
 import { DELETION_ROWS } from '../../state-machine/kv/layout/version-rows.js';
 import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
 import type { Watch } from '../../store/changes.js';
+import { longTest, tableTest } from '../support/size.js';
 import { startCluster, type ClusterOptions, type TestNode } from './cluster.js';
 import { setOf } from './requests.js';
 
@@ -46,7 +47,7 @@ for (const [kind, secret, hasRule] of [
   ['a short value without a rule', 'secret', false],
   ['a long value whose kept changes were dropped', 'secret'.repeat(1000), true],
 ] as const)
-  test(`no read or watch on any node returns an erased value: ${kind}`, async (t) => {
+  tableTest(`no read or watch on any node returns an erased value: ${kind}`, async (t) => {
     const { cluster, leader, run, set, drain, watch } = await start({ size: 3, snapshots: SHORT_LOG });
     const [{ stateDisk }, other] = cluster.followers() as [TestNode, TestNode];
     cluster.partition([leader, other]);
@@ -108,7 +109,7 @@ test('a read of unchanged keys at a past revision makes no scan', async (t) => {
   t.not(scans, 0);
 });
 
-test('a key that awaits its purge is erased too', async (t) => {
+longTest('a key that awaits its purge is erased too', async (t) => {
   const { leader, run, set } = await start({ size: 1 });
   const { store, service } = leader;
   for (const half of [0, 1]) {
@@ -152,7 +153,7 @@ test('a watch that has an erased value in its queue does not deliver it', async 
   t.deepEqual(await drain(await watch(leader, seen)), ['p/a=<']);
 });
 
-test('a node that was down during an erasure replays nothing until it has caught up once', async (t) => {
+longTest('a node that was down during an erasure replays nothing until it has caught up once', async (t) => {
   const { cluster, leader, run, set, drain } = await start({ size: 3 });
   const [{ id, node }, other] = cluster.followers() as [TestNode, TestNode];
   const after = (await set('p/a', 'secret')) - 1;

@@ -85,17 +85,20 @@ longTest('a key that awaits its purge shows who deleted it, even after a compact
   t.is(leader.store.stats().unpurgedKeys, 1);
 });
 
-test('a listing finds an old change among many others, and the leader trims a rule that is made smaller', async (t) => {
-  const { cluster, leader, run, keep, list } = await start();
-  await keep();
-  await write(cluster, leader, 'p/old', '');
-  await fill(cluster, numbered(1100));
-  t.like(await list('p/old'), { changes: [{ key: 'p/old' }], next: undefined, keptBy: 'p/' });
-  t.is((await list('p/', (await list()).next)).changes.length, 101);
-  await run(leader.service.keepHistory({ prefix: 'p/', bytesMax: 1024 }));
-  await cluster.clock.when(() => leader.store.keepRules[0]!.bytes <= 1024, 'the rule is trimmed');
-  t.is((await list()).changes[0]?.key, 'p/01099');
-});
+longTest(
+  'a listing finds an old change among many others, and the leader trims a rule that is made smaller',
+  async (t) => {
+    const { cluster, leader, run, keep, list } = await start();
+    await keep();
+    await write(cluster, leader, 'p/old', '');
+    await fill(cluster, numbered(1100));
+    t.like(await list('p/old'), { changes: [{ key: 'p/old' }], next: undefined, keptBy: 'p/' });
+    t.is((await list('p/', (await list()).next)).changes.length, 101);
+    await run(leader.service.keepHistory({ prefix: 'p/', bytesMax: 1024 }));
+    await cluster.clock.when(() => leader.store.keepRules[0]!.bytes <= 1024, 'the rule is trimmed');
+    t.is((await list()).changes[0]?.key, 'p/01099');
+  },
+);
 
 test('kept bytes count in limits.dataBytes but in no quota, and never stop a delete', async (t) => {
   const { cluster, leader, run, keep } = await start({ dataBytesMax: 1000 });

@@ -73,7 +73,7 @@ async function start({ size = 3, fullDiskBytes = 0, dataBytesMax = 0 } = {}) {
   };
 }
 
-test('at its quota, each job of a queue can enqueue one successor, but not two', async (t) => {
+longTest('at its quota, each job of a queue can enqueue one successor, but not two', async (t) => {
   const { run, runAll, claim, fillQuota } = await start();
   await run({ op: 'enqueue', key: QUEUE, jobs: [JOB, JOB, JOB] });
   // Ids and times get more digits.
@@ -136,14 +136,14 @@ test('a waiter whose name does not fit the quota is not handed the lock, and lea
   t.is(await run(long), 'disk-full');
 });
 
-test('a semaphore of 20 gets 10 holders where 10 keys fit', async (t) => {
+longTest('a semaphore of 20 gets 10 holders where 10 keys fit', async (t) => {
   const { runAll, limit } = await start();
   await limit({ keysMax: 10 });
   const statuses = await runAll(Array.from({ length: 12 }, (_, at) => lock(`h${at}`, { permits: 20 })));
   t.deepEqual(statuses.toSorted(), ['disk-full', 'disk-full', ...Array<string>(10).fill('locked')]);
 });
 
-test('the errors of jobs are cut to the room of the quota, which later writes then lack', async (t) => {
+longTest('the errors of jobs are cut to the room of the quota, which later writes then lack', async (t) => {
   const { run, read, claim, limit, usage } = await start();
   await limit({ bytesMax: 12_000 });
   await run({ op: 'enqueue', key: QUEUE, jobs: Array<typeof JOB>(20).fill(JOB) });
@@ -185,7 +185,7 @@ for (const what of ['quota', 'limits.dataBytes', 'disk'])
     },
   );
 
-test('steps and the hold of a cancelled job never exceed a quota of keys', async (t) => {
+longTest('steps and the hold of a cancelled job never exceed a quota of keys', async (t) => {
   const { run, runAll, claim, limit, usage } = await start();
   await run(txn({ ...SUCCESSOR, id: 'a', group: 'g' }, { ...SUCCESSOR, id: 'b', group: 'g' }));
   await limit({ keysMax: 3 });

@@ -91,7 +91,7 @@ const act = fc.oneof(
   fc.constant('delete-prefix' as const),
 );
 
-test.serial('each revision can be read as it was, in any part, unless it was trimmed', async (t) => {
+longTest.serial('each revision can be read as it was, in any part, unless it was trimmed', async (t) => {
   await startInFormat4();
   const seen: ListResult[] = [];
   for (const each of fc.sample(act, { seed: 27, numRuns: 120 })) {

@@ -1,6 +1,5 @@
 /** Large deletes whose rows are purged in the background, on the nodes of a cluster. */
 
-import test from 'ava';
 import { CHAIN_ROW } from '../../state-machine/kv/hash-chain.js';
 import { keyRow } from '../../state-machine/kv/key-order.js';
 import { etcdRevisionOf } from '../../state-machine/kv/layout/etcd-revision.js';
@@ -42,50 +41,53 @@ async function drain({ clock }: Cluster, watch: Watch): Promise<ChangeEvent[]> {
   return events;
 }
 
-test('a large delete takes effect at once, and its range is read and written before it is purged', async (t) => {
-  const cluster = await startCluster();
-  const { clock } = cluster;
-  const leader = await fill(cluster, ['a', ...KEYS, 'z']);
-  const follower = cluster.followers()[0]!;
-  const { service } = follower;
-  const quota = { op: 'quota', prefix: 'p/', keysMax: KEYS.length, bytesMax: 0 } as const;
-  await clock.until(service.changeQuota(quota), 'a full quota');
-  const { deleted, revision } = await clock.until(service.update(DELETE), 'the delete');
-  t.deepEqual([deleted, leader.node.keyCount], [KEYS.length, 2]);
-  t.is(await read(cluster, follower, LAST), undefined);
-  t.deepEqual(await list(cluster, follower, { prefix: 'p/' }), [0]);
-  t.like(await clock.until(service.quotas(), 'the quotas'), [{ keys: 0, bytes: 0 }]);
+longTest(
+  'a large delete takes effect at once, and its range is read and written before it is purged',
+  async (t) => {
+    const cluster = await startCluster();
+    const { clock } = cluster;
+    const leader = await fill(cluster, ['a', ...KEYS, 'z']);
+    const follower = cluster.followers()[0]!;
+    const { service } = follower;
+    const quota = { op: 'quota', prefix: 'p/', keysMax: KEYS.length, bytesMax: 0 } as const;
+    await clock.until(service.changeQuota(quota), 'a full quota');
+    const { deleted, revision } = await clock.until(service.update(DELETE), 'the delete');
+    t.deepEqual([deleted, leader.node.keyCount], [KEYS.length, 2]);
+    t.is(await read(cluster, follower, LAST), undefined);
+    t.deepEqual(await list(cluster, follower, { prefix: 'p/' }), [0]);
+    t.like(await clock.until(service.quotas(), 'the quotas'), [{ keys: 0, bytes: 0 }]);
 
-  await write(cluster, follower, KEYS[4000]!, 'again');
-  await write(cluster, follower, KEYS[5000]!, 'again');
-  t.deepEqual(await list(cluster, follower, { reverse: true }), [4, 'z', KEYS[5000]]);
-  const txn = {
-    op: 'compare-txn',
-    compares: [],
-    then: [{ op: 'get', start: 'p/', limit: 1 }],
-    else: [],
-  } as const;
-  t.like(await clock.until(service.readTxn(txn, 'linearizable'), 'a transaction'), {
-    results: [{ count: 3 }],
-  });
+    await write(cluster, follower, KEYS[4000]!, 'again');
+    await write(cluster, follower, KEYS[5000]!, 'again');
+    t.deepEqual(await list(cluster, follower, { reverse: true }), [4, 'z', KEYS[5000]]);
+    const txn = {
+      op: 'compare-txn',
+      compares: [],
+      then: [{ op: 'get', start: 'p/', limit: 1 }],
+      else: [],
+    } as const;
+    t.like(await clock.until(service.readTxn(txn, 'linearizable'), 'a transaction'), {
+      results: [{ count: 3 }],
+    });
 
-  const at = { revision: revision - 1 };
-  t.deepEqual(await list(cluster, follower, { at, reverse: true }), [KEYS.length + 2, 'z', LAST]);
-  const past = await clock.until(service.read([LAST], 'linearizable', at), 'a past read');
-  t.is(past.entries[0]?.value.toString(), 'v');
-  const { items } = await clock.until(
-    service.keyHistory({ key: LAST, limit: 5 }, 'linearizable'),
-    'versions',
-  );
-  t.like(items, [{ kind: 'delete', revision }, { kind: 'put' }]);
-  t.true(rowsOf(follower).includes(`k${LAST}`), 'all that was before the purge of the last key');
+    const at = { revision: revision - 1 };
+    t.deepEqual(await list(cluster, follower, { at, reverse: true }), [KEYS.length + 2, 'z', LAST]);
+    const past = await clock.until(service.read([LAST], 'linearizable', at), 'a past read');
+    t.is(past.entries[0]?.value.toString(), 'v');
+    const { items } = await clock.until(
+      service.keyHistory({ key: LAST, limit: 5 }, 'linearizable'),
+      'versions',
+    );
+    t.like(items, [{ kind: 'delete', revision }, { kind: 'put' }]);
+    t.true(rowsOf(follower).includes(`k${LAST}`), 'all that was before the purge of the last key');
 
-  await purged(cluster);
-  for (const one of cluster.nodes) {
-    t.deepEqual(rowsOf(one).filter(isKeyRow), ['ka', `k${KEYS[4000]}`, `k${KEYS[5000]}`, 'kz']);
-    t.deepEqual(chainOf(one), chainOf(leader));
-  }
-});
+    await purged(cluster);
+    for (const one of cluster.nodes) {
+      t.deepEqual(rowsOf(one).filter(isKeyRow), ['ka', `k${KEYS[4000]}`, `k${KEYS[5000]}`, 'kz']);
+      t.deepEqual(chainOf(one), chainOf(leader));
+    }
+  },
+);
 
 longTest(
   'watches of other keys go on beside a pending delete, and those of its keys get them all at its revision',

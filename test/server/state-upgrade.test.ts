@@ -111,7 +111,7 @@ for (let format = 1; format < OLDEST_SERVED_FORMAT; format += 1)
     await upgraded(cluster);
   });
 
-test('a node without a leader refuses old data to clients, but makes a backup of it', async (t) => {
+longTest('a node without a leader refuses old data to clients, but makes a backup of it', async (t) => {
   const { cluster, formats } = await startOnOldData(7);
   for (const id of ['n1', 'n2', 'n3']) await cluster.stop(id);
   formats.clear();
@@ -166,7 +166,7 @@ test('a later format waits for every member, and a request for it names the one 
   await t.notThrowsAsync(requireNewest());
 });
 
-test('pauseTtl waits for the upgrade, while other times to live are served', async (t) => {
+longTest('pauseTtl waits for the upgrade, while other times to live are served', async (t) => {
   const { cluster, formats } = await startOnOldData(FIRST_FORMAT.pauseTtl - 1);
   formats.delete('n1');
   const { service } = await restart(cluster, 'n1');
@@ -211,34 +211,37 @@ longTest('a node that was away gets a snapshot of either format, and reaches the
   }
 });
 
-test('a directory names the format of its state before the state has it, and a backup brings its own', async (t) => {
-  const { path: dataDir, remove } = await temporaryDirectory();
-  t.teardown(remove);
-  const named = (): unknown =>
-    (JSON.parse(readFileSync(path.join(dataDir, 'identity.json'), 'utf8')) as Record<string, unknown>)[
-      'formatVersion'
-    ];
-  const first = await openOn(dataDir, 'classic-level');
-  const plain = Buffer.from('v');
-  await written(first.state, { applied: appliedAt(1), puts: [['ka', plain]], deletes: [] });
-  t.is(named(), 3);
-  const upgrade = [FORMAT_ROW, encodeCount(2)] as const;
-  const done = written(first.state, { applied: appliedAt(2), puts: [['ka', plain], upgrade], deletes: [] });
-  t.is(named(), 4);
-  await done;
-  await closed(first);
-  const second = await openOn(dataDir, 'classic-level');
-  t.is(named(), 4);
-  const next = [FORMAT_ROW, encodeCount(3)] as const;
-  await written(second.state, { applied: appliedAt(3), puts: [next], deletes: [] });
-  t.is(named(), 5);
-  await closed(second);
-  const third = await openOn(dataDir, 'classic-level');
-  t.is(named(), 5);
-  const last = [FORMAT_ROW, encodeCount(4)] as const;
-  await written(third.state, { applied: appliedAt(4), puts: [last], deletes: [] });
-  await closed(third);
-  await closed(await openOn(dataDir, 'classic-level'));
-  t.is(named(), 6);
-  t.true(restoreFilter()(upgrade));
-});
+longTest(
+  'a directory names the format of its state before the state has it, and a backup brings its own',
+  async (t) => {
+    const { path: dataDir, remove } = await temporaryDirectory();
+    t.teardown(remove);
+    const named = (): unknown =>
+      (JSON.parse(readFileSync(path.join(dataDir, 'identity.json'), 'utf8')) as Record<string, unknown>)[
+        'formatVersion'
+      ];
+    const first = await openOn(dataDir, 'classic-level');
+    const plain = Buffer.from('v');
+    await written(first.state, { applied: appliedAt(1), puts: [['ka', plain]], deletes: [] });
+    t.is(named(), 3);
+    const upgrade = [FORMAT_ROW, encodeCount(2)] as const;
+    const done = written(first.state, { applied: appliedAt(2), puts: [['ka', plain], upgrade], deletes: [] });
+    t.is(named(), 4);
+    await done;
+    await closed(first);
+    const second = await openOn(dataDir, 'classic-level');
+    t.is(named(), 4);
+    const next = [FORMAT_ROW, encodeCount(3)] as const;
+    await written(second.state, { applied: appliedAt(3), puts: [next], deletes: [] });
+    t.is(named(), 5);
+    await closed(second);
+    const third = await openOn(dataDir, 'classic-level');
+    t.is(named(), 5);
+    const last = [FORMAT_ROW, encodeCount(4)] as const;
+    await written(third.state, { applied: appliedAt(4), puts: [last], deletes: [] });
+    await closed(third);
+    await closed(await openOn(dataDir, 'classic-level'));
+    t.is(named(), 6);
+    t.true(restoreFilter()(upgrade));
+  },
+);

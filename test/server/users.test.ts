@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import { UserAdmin } from '../../server/access/user-admin.js';
+import { tableTest } from '../support/size.js';
 import { type TestNode, startCluster } from './cluster.js';
 import { RARE_SNAPSHOTS } from '../../apps/testing/memory/snapshots.js';
 
@@ -20,7 +21,7 @@ test('a change does not wait for a node that is cut off', async (t) => {
 });
 
 for (const source of ['entries', 'a snapshot'] as const) {
-  test(`a node that catches up from ${source} has no data that is newer than its users`, async (t) => {
+  tableTest(`a node that catches up from ${source} has no data that is newer than its users`, async (t) => {
     const creator = { intervalMs: 100, thresholdBytes: 1, filesMax: 5, trailingLogBytes: 0 };
     const snapshots = source === 'entries' ? RARE_SNAPSHOTS : { ...RARE_SNAPSHOTS, creator };
     const stateDelaysMs = new Map<string, number>();

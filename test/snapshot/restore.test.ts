@@ -17,7 +17,7 @@ import { closed, nextOf, viewOf } from '../support/contracts/state-restore.js';
 import { batchOf, scanOf, written } from '../support/contracts/state-store.js';
 import { anyEngine as engine } from '../persistence/engines.js';
 import { inTemporaryDirectory, unexpected } from '../persistence/directories.js';
-import { bySize } from '../support/size.js';
+import { bySize, longTest } from '../support/size.js';
 import {
   APPLIED,
   PLAIN,
@@ -115,7 +115,7 @@ test('an empty state', async (t) => {
   t.deepEqual(await contentOf(state), { rows: [], applied: NOTHING_APPLIED });
 });
 
-test('a damaged snapshot changes nothing, wherever it is damaged', async (t) => {
+longTest('a damaged snapshot changes nothing, wherever it is damaged', async (t) => {
   const bytes = await sample(rowsOf(2000, 100), ZLIB_CODEC);
   const state = await stateOf(rowsOf(2, 2));
   const before = await contentOf(state);

@@ -6,6 +6,7 @@ import { decodeCommand, encodeCommand, readStamp, writeStamp } from '../../state
 import type { Command } from '../../state-machine/command.js';
 import { CommandFormatError } from '../../state-machine/kv/codec/cursor.js';
 import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
+import { longTest } from '../support/size.js';
 import { allCommands, commands, keys } from './arbitraries.js';
 
 /** Converts bytes to strings, so that Buffers and other arrays compare equal. */
@@ -29,7 +30,7 @@ test('every command survives encoding and decoding', (t) => {
   );
 });
 
-test('an auth revision survives encoding, alone and in a batch of writes with and without one', (t) => {
+longTest('an auth revision survives encoding, alone and in a batch of writes with and without one', (t) => {
   const revisions = fc.option(fc.maxSafeNat(), { nil: undefined });
   const logged = (command: Command, authRevision: number | undefined) =>
     authRevision === undefined ? command : { ...command, authRevision };

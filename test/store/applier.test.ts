@@ -12,6 +12,7 @@ import { SharedState } from '../../persistence/state/shared-state.js';
 import type { Entry } from '../../raft/entry.js';
 import { Applier, type GatedState } from '../../store/apply/applier.js';
 import type { AppliedEntry } from '../../store/store.js';
+import { longTest } from '../support/size.js';
 
 interface Setup {
   readonly applier: Applier;
@@ -125,7 +126,7 @@ test('an invalid entry is reported when it is applied', async (t) => {
   t.deepEqual(failures, [1]);
 });
 
-test('many transactions that read leave others their turns of the event loop', async (t) => {
+longTest('many transactions that read leave others their turns of the event loop', async (t) => {
   const { applier } = await openApplier();
   await applied(applier, setOf(1, 10));
   const entries = Array.from({ length: 1_000 }, (_, at): Entry => {

@@ -94,7 +94,7 @@ longTest('a state that is restored from a backup has its stretches at once', asy
   t.true(hasExactStretches(entries));
 });
 
-test('a count is of its revision, though keys are written between its reads', async (t) => {
+longTest('a count is of its revision, though keys are written between its reads', async (t) => {
   const { cluster, leader } = await startFilled();
   const revisions: number[] = [];
   const addKeys = async (): Promise<void> => {
@@ -111,7 +111,7 @@ test('a count is of its revision, though keys are written between its reads', as
   t.like(found, { keys: KEY_COUNT, isQuick: true });
 });
 
-test('a current count is exact if a compaction overtakes it', async (t) => {
+longTest('a current count is exact if a compaction overtakes it', async (t) => {
   const { cluster, leader } = await startFilled();
   let compacted: Promise<unknown> | undefined;
   const compact = async (): Promise<void> => {
@@ -124,7 +124,7 @@ test('a current count is exact if a compaction overtakes it', async (t) => {
   t.like(found, { keys: KEY_COUNT + 2, revision: leader.node.appliedIndex });
 });
 
-test('stretches that disagree with the keys of the state are made anew', async (t) => {
+longTest('stretches that disagree with the keys of the state are made anew', async (t) => {
   const { cluster, leader } = await startFilled();
   await cluster.stop(leader.id);
   const { rows } = leader.stateDisk;
@@ -137,7 +137,7 @@ test('stretches that disagree with the keys of the state are made anew', async (
   t.true(hasExactStretches(restarted.stateDisk.rows));
 });
 
-test('stretches are stored only once no older release can open the state', async (t) => {
+longTest('stretches are stored only once no older release can open the state', async (t) => {
   const formats = new Map(['n1', 'n2'].map((id) => [id, FIRST_FORMAT.stretchRows - 1]));
   const { cluster, leader } = await startFilled({ size: 2, formats });
   const isStored = (): boolean => leader.stateDisk.rows.some(([row]) => isStretchRow(row));
@@ -180,7 +180,7 @@ longTest('a prefix of any size can get a quota', async (t) => {
   t.like(await cluster.clock.until(leader.service.quotas(), 'the quotas'), [{ keys, bytes: 8 * keys }]);
 });
 
-test('the balancer does not look at stretches that have not changed', async (t) => {
+longTest('the balancer does not look at stretches that have not changed', async (t) => {
   const { cluster, leader } = await startFilled();
   const first = leader.store.keyCounts.stretches[0]!;
   const { keys } = first;

@@ -1,10 +1,10 @@
-import test from 'ava';
 import type { Row, RowBounds } from '../../state-machine/kv/rows.js';
 import { STATE_FORMAT } from '../../state-machine/kv/state-format.js';
 import type { StoreHost } from '../../store/host.js';
 import { readStats } from '../../store/queues/stats.js';
 import type { Reader } from '../../store/reads/reader.js';
 import { TestQueue, job, key } from '../state-machine/queues/test-queue.js';
+import { longTest } from '../support/size.js';
 
 async function countScans(priorities: number): Promise<number> {
   const queue = new TestQueue();
@@ -23,6 +23,6 @@ async function countScans(priorities: number): Promise<number> {
   return scans;
 }
 
-test('the counts of a queue take as many scans with 1,000 priorities as with two', async (t) => {
+longTest('the counts of a queue take as many scans with 1,000 priorities as with two', async (t) => {
   t.is(await countScans(1000), await countScans(2));
 });

@@ -2,7 +2,6 @@
 
 import { buffer } from 'node:stream/consumers';
 import { crc32 } from 'node:zlib';
-import test from 'ava';
 import { INLINE_BYTES_MAX, encodeRecord, isBlob } from '../../state-machine/kv/layout/records.js';
 import { blobRowAt } from '../../state-machine/kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
@@ -12,6 +11,7 @@ import { RestoredState } from '../../store/restored-state.js';
 import { ScratchState } from '../../store/scratch-state.js';
 import { inTemporaryDirectory } from '../persistence/directories.js';
 import { PLAIN, sample, sourceOf } from '../snapshot/samples.js';
+import { longTest } from '../support/size.js';
 
 /** Several pages and blocks of keys. Every third has a blob, which follows it. */
 const ROWS = Array.from({ length: 2500 }, (_, at): StateRow[] => {
@@ -24,7 +24,7 @@ const ROWS = Array.from({ length: 2500 }, (_, at): StateRow[] => {
 const digest = (rows: readonly StateRow[]): string[] =>
   rows.map(([row, record]) => `${row} ${crc32(record)}`);
 
-test('a restore reads its full backup once, and writes each key with its blob', (t) =>
+longTest('a restore reads its full backup once, and writes each key with its blob', (t) =>
   inTemporaryDirectory(async (directory) => {
     const full = sourceOf(await sample(ROWS, PLAIN));
     let readBytes = 0;
@@ -49,4 +49,5 @@ test('a restore reads its full backup once, and writes each key with its blob', 
     } finally {
       await state.close();
     }
-  }));
+  }),
+);

@@ -1,8 +1,8 @@
-import test from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
+import { longTest } from '../../support/size.js';
 import { kv } from './kv.js';
 
-test('kv import names --date-order for a date with two meanings, and follows it', async (t) => {
+longTest('kv import names --date-order for a date with two meanings, and follows it', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   const table = 'key,value,expiresAt\na,1,14/03/2061 00:00 UTC\nb,2,05/12/2061 00:00 UTC\n';
   t.regex((await kv(t, address, ['import'], table)).stderr, /:3: .*05\/12\/2061.*--date-order dmy/);

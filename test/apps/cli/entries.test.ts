@@ -310,7 +310,7 @@ test('refused input: the line, the cause and the remedy', async (t) => {
   await t.throwsAsync(read('nonsense', { format: 'jsonl' }), { message: /not JSON/ });
 });
 
-test('an endless record is refused with the line on which it begins', async (t) => {
+longTest('an endless record is refused with the line on which it begins', async (t) => {
   const fitsRecord = (characters: number) => Promise.resolve(characters <= 200_000);
   const starts = {
     ['{"key":"a","value":"1"}\n'.repeat(1000) + '{"key":\n"']: 1001,

@@ -56,7 +56,7 @@ test('adding reads nothing, and replacing takes one write per key and one read f
   t.deepEqual(calls, { reads: 2, sets: 60 });
 });
 
-test('a lock or lease that takes a key after the import has read it is left unchanged', async (t) => {
+longTest('a lock or lease that takes a key after the import has read it is left unchanged', async (t) => {
   const steps: (() => Promise<unknown>)[] = [];
   const { client, write, replaceOne } = await start(t, async () => steps.shift()?.());
   const lease = await client.leases.grant(HOUR_MS);
@@ -76,7 +76,7 @@ test('a lock or lease that takes a key after the import has read it is left unch
     }
 });
 
-test('a key that is updated after every read is still replaced', async (t) => {
+longTest('a key that is updated after every read is still replaced', async (t) => {
   const { client, write, replaceOne } = await start(t, (): Promise<unknown> => client.set('busy', 'updated'));
   await replaceOne();
   t.deepEqual(await write(['busy']), ['written']);

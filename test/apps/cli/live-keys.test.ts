@@ -2,7 +2,7 @@
 
 import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
 import { longTest } from '../../support/size.js';
 import { TOKEN, startScene } from './config/scene.js';
@@ -72,7 +72,7 @@ longTest(
   },
 );
 
-test('the built kv loads the decoder that --encoding needs', async (t) => {
+longTest('the built kv loads the decoder that --encoding needs', async (t) => {
   const { client, run, file } = await start(t);
   writeFileSync(file, '{"key":"name","value":"Jürgen"}\n', 'latin1');
   const { code, stderr } = await run(`import '${file}' --encoding latin1`);

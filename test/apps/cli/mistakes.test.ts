@@ -1,6 +1,6 @@
 /** What `kv` says about one mistyped argument. */
 
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
 import { problem, scripted } from '../../client/scripted-server.js';
 import { longTest } from '../../support/size.js';
@@ -85,7 +85,7 @@ longTest('a prefix with a * is refused, unless keys have it or it is called lite
   t.is((await listErrors(t, address, accepted)).join(''), '');
 });
 
-test('a repeated option or an extra argument is refused instead of dropped', async (t) => {
+longTest('a repeated option or an extra argument is refused instead of dropped', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
   const cases = {

@@ -50,7 +50,7 @@ test('a script: runs every command, and returns the worst exit code', async (t) 
   t.is(withToken.stderr, 'kv: key not found: missing\nkv: line 1: the command exited with code 2\n');
 });
 
-test('every command, with its options', async (t) => {
+longTest('every command, with its options', async (t) => {
   const store = await startProxiedNode(t);
   const { address, seen } = await store.serve(twoMembers(store.step));
   const script = [

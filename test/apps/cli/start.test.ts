@@ -3,9 +3,10 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { startProxiedNode } from '../../client/proxied-node.js';
+import { longTest } from '../../support/size.js';
 import { kv, startKv } from './kv.js';
 
-test('kv get loads neither TLS nor the other built-in modules that it does not use', async (t) => {
+longTest('kv get loads neither TLS nor the other built-in modules that it does not use', async (t) => {
   const { address } = await (await startProxiedNode(t)).serve();
   await kv(t, address, ['set', 'k', 'v']);
   const report = `process.on('exit',()=>console.error(process.moduleLoadList.join()))`;

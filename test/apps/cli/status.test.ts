@@ -12,7 +12,7 @@ async function linesAt80Columns(t: ExecutionContext, address: string, args: read
   return String(stdout).trimEnd().split('\n');
 }
 
-test('kv status has a line for each member at 80 columns', async (t) => {
+longTest('kv status has a line for each member at 80 columns', async (t) => {
   const { address } = await scripted(t, twoMembers(ok({})));
   const [, ...lines] = await linesAt80Columns(t, address, ['status']);
   t.true(lines.length <= 5 && lines.every(({ length }) => length <= 80), lines.join('\n'));

@@ -1,7 +1,7 @@
 /** What a report could not read is unknown, and never fine. */
 
 import { gunzipSync } from 'node:zlib';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { fileWith } from '../../configs/fixture.js';
 import { ok, problem, raw, scripted, type Step } from '../../client/scripted-server.js';
 import { longTest } from '../../support/size.js';
@@ -83,7 +83,7 @@ longTest('the other reports say which part is missing', async (t) => {
     t.regex(lines[at] ?? '', pattern);
 });
 
-test('a debug bundle has the deletes of prefixes, but not their names', async (t) => {
+longTest('a debug bundle has the deletes of prefixes, but not their names', async (t) => {
   const details = { prefix: 'users/alice/', count: 2, revision: '7' };
   const events = [
     { type: 'prefix-deleted', message: 'deleted 2 keys with the prefix "users/alice/"', details },

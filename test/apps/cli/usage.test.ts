@@ -50,7 +50,7 @@ test('habits from Redis and etcdctl get the matching command, with the line of t
     t.regex(stderr, hint);
 });
 
-test("completion offers each command's own values for an option", async (t) => {
+longTest("completion offers each command's own values for an option", async (t) => {
   const { stdout } = await kv(t, await refusing(), ['completion', 'bash']);
   const cases = {
     'export --format j': 'jsonl',

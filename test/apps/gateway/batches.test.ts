@@ -5,7 +5,7 @@ import { BinaryWriter, OP_KINDS } from '../../../api/pipeline-codec.js';
 import { USER_AGENT } from '../../../client/transport/http-transport.js';
 import { startFaultyNetwork } from '../../client/faulty-network.js';
 import { createGateway } from '../../robustness/simulation/swarm/servers/gateway.js';
-import { longTest, tableTest } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 
 async function silenceLeader() {
   const { network } = await startFaultyNetwork();
@@ -24,7 +24,7 @@ async function silenceLeader() {
 }
 
 for (const bytes of [10, 20_000])
-  tableTest(
+  longTest(
     `the gateway leaves a silent leader for a batch of the SDK, with values of ${bytes} bytes`,
     async (t) => {
       const { network, post, clientId } = await silenceLeader();

@@ -7,6 +7,7 @@ import { startGateway } from '../../../apps/gateway/gateway.js';
 import { gatewaySettings } from '../../../apps/gateway/settings.js';
 import { MIB, sendThenRead } from '../../server/http/harness.js';
 import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { fakeNode, gatewayFor, problem } from './fake-node.js';
 
 const OK = '{"success":true}';
@@ -174,7 +175,7 @@ test('event streams are forwarded as they arrive, and closed with the client', a
   await end;
 });
 
-test('answers around the size from which they are streamed arrive whole', async (t) => {
+longTest('answers around the size from which they are streamed arrive whole', async (t) => {
   const node = await fakeNode(t, ({ url }, response) => response.end('v'.repeat(Number(url.split('=')[1]))));
   const url = await gatewayFor(t, [node.address]);
   for (const bytes of [0, 256 * 1024, 256 * 1024 + 1, 4 * 1024 * 1024])
@@ -190,7 +191,7 @@ test('a read whose answer breaks off is retried', async (t) => {
   t.is(await (await fetch(`${url}/get?key=k`)).text(), 'whole');
 });
 
-test('requests that the gateway answers itself', async (t) => {
+longTest('requests that the gateway answers itself', async (t) => {
   const node = await fakeNode(t, (_, response) => response.end(OK));
   const url = await gatewayFor(t, [node.address], { bodyBytes: 10 });
   const long = await post(`${url}/set`, 'x'.repeat(11));

@@ -5,13 +5,13 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
-import test from 'ava';
 import { LOOPBACK_HOST } from '../../../scripts/launcher/loopback.js';
 import { certificates } from '../../support/certificates.js';
 import { waitFor } from '../../support/wait-for.js';
+import { longTest } from '../../support/size.js';
 import { fakeNode } from './fake-node.js';
 
-test('SIGHUP renews the certificate, and an invalid one changes nothing', async (t) => {
+longTest('SIGHUP renews the certificate, and an invalid one changes nothing', async (t) => {
   const node = await fakeNode(t, (_, response) => response.end());
   const { ca, certFile, keyFile, renew } = await certificates(t);
   const options = [

@@ -57,7 +57,7 @@ longTest('a call throws however its child ends without a result', async (t) => {
   }
 });
 
-test('a child in the group of its parent is dead at once', async (t) => {
+longTest('a child in the group of its parent is dead at once', async (t) => {
   const { cluster, kv } = setUp(1);
   const queue = kv.queue('q', { group: 'g', keepResultMs: '1h' });
   queue.work((job) => job.call('c', queue, ''), QUIET);

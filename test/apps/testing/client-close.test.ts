@@ -16,7 +16,7 @@ function setUp() {
   return { cluster, kv: cluster.client(), other: cluster.client(), measureMs };
 }
 
-test('close lets each kind of unawaited write finish', async (t) => {
+longTest('close lets each kind of unawaited write finish', async (t) => {
   const { cluster, other } = setUp();
   const writes: ((kv: typeof other) => Promise<unknown>)[] = [
     (kv) => kv.set('k', '1'),

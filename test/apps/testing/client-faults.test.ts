@@ -27,21 +27,24 @@ function setUp(options: Partial<SimulationOptions> = {}) {
   return { cluster, a, b, lead };
 }
 
-test('a paused leader does nothing, and then takes a step before it learns of its successor', async (t) => {
-  const { cluster, a, b, lead } = setUp();
-  const first = lead(a);
-  await cluster.run('1s');
-  const second = lead(b);
-  const resumeMs = cluster.nowMs + 3000;
-  first.stepsMs.length = 0;
-  cluster.pause(a, '3s');
-  await cluster.run(2999);
-  t.deepEqual(first, { stepsMs: [], errors: [] });
-  t.true(second.stepsMs.length > 10);
-  await cluster.run('1s');
-  t.deepEqual(first.stepsMs, [resumeMs]);
-  t.regex(first.errors.join(), /is lost/);
-});
+longTest(
+  'a paused leader does nothing, and then takes a step before it learns of its successor',
+  async (t) => {
+    const { cluster, a, b, lead } = setUp();
+    const first = lead(a);
+    await cluster.run('1s');
+    const second = lead(b);
+    const resumeMs = cluster.nowMs + 3000;
+    first.stepsMs.length = 0;
+    cluster.pause(a, '3s');
+    await cluster.run(2999);
+    t.deepEqual(first, { stepsMs: [], errors: [] });
+    t.true(second.stepsMs.length > 10);
+    await cluster.run('1s');
+    t.deepEqual(first.stepsMs, [resumeMs]);
+    t.regex(first.errors.join(), /is lost/);
+  },
+);
 
 test('a paused client sends nothing, and gets no responses or events until it resumes', async (t) => {
   const { cluster, a, b } = setUp();
@@ -60,7 +63,7 @@ test('a paused client sends nothing, and gets no responses or events until it re
   t.deepEqual([answered, mirror.size], [['sent', 'unsent'], 1]);
 });
 
-test('the longest pause of a client counts, also in a skip, and heal ends it', async (t) => {
+longTest('the longest pause of a client counts, also in a skip, and heal ends it', async (t) => {
   const { cluster, a, lead } = setUp();
   const { stepsMs } = lead(a);
   await cluster.run('1s');

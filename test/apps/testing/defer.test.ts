@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import type { Job, JobOptions, Worker } from 'quorumkv-client';
-import { tableTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { never, setUp } from './simulated-queue.js';
 
 const TTL_MS = 3000;
@@ -86,7 +86,7 @@ for (const cause of ['its runTimeoutMs', 'the time limit of a close'])
     t.like(await stats(), { completed: 1, failed: 0 });
   });
 
-test('a function of defer that hangs holds back neither the others nor the job', async (t) => {
+longTest('a function of defer that hangs holds back neither the others nor the job', async (t) => {
   const { cluster, log, stats } = await hang({ runTimeoutMs: 1000, maxAttempts: 1 }, (job) =>
     job.defer(never),
   );

@@ -60,7 +60,7 @@ longTest('a timed-out run reaches no catch, also if its job is gone when the wor
   t.deepEqual(log, ['reserve', 'ship']);
 });
 
-test('a job whose claim was answered at its last moment starts only after a renewal', async (t) => {
+longTest('a job whose claim was answered at its last moment starts only after a renewal', async (t) => {
   const scene = setUpWired(async (text, send) => {
     const answer = await send();
     if (!text.includes('poll')) await scene.sleep(isClaim(text) ? 850 : 100);
@@ -75,13 +75,13 @@ test('a job whose claim was answered at its last moment starts only after a rene
   t.like(await scene.until(scene.queue.stats()), { failed: 0 });
 });
 
-test('a last attempt that the cluster times out reaches its catch', async (t) => {
+longTest('a last attempt that the cluster times out reaches its catch', async (t) => {
   const scene = setUpLateClaim();
   await scene.until(scene.queue.enqueue('', { ...TIMES, maxAttempts: 1 }));
   t.deepEqual(await scene.until(startOrder(scene)), ['reserve', 'undo']);
 });
 
-test('a job that is cancelled just before its timeout reaches its catch', async (t) => {
+longTest('a job that is cancelled just before its timeout reaches its catch', async (t) => {
   const scene = setUpWired();
   const { id } = await scene.until(scene.queue.enqueue('', TIMES));
   const ended = startOrder(scene);
@@ -106,6 +106,6 @@ longTest('a result that was in time keeps its claim beyond runTimeoutMs', async 
   t.like(await runWithSlowResult({ runTimeoutMs: 500 }, 0), { completed: 1, failed: 0 });
 });
 
-test('a result keeps its claim, also after a renewal has come too late for the worker', async (t) => {
+longTest('a result keeps its claim, also after a renewal has come too late for the worker', async (t) => {
   t.like(await runWithSlowResult({}, 1900), { completed: 1, failed: 0 });
 });

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { ConflictError, type KVClient } from 'quorumkv';
 import { simulateCluster } from '../../../apps/testing/index.js';
+import { longTest } from '../../support/size.js';
 
 const PAUSED = { ttlMs: '30s', pauseTtl: true } as const;
 
@@ -87,7 +88,7 @@ test('every write can pause a TTL, which outlasts an outage and then expires unr
   await cluster.until(() => watching, '21s');
 });
 
-test('every read shows the pause of a key, but not that of a lock or a lease', async (t) => {
+longTest('every read shows the pause of a key, but not that of a lock or a lease', async (t) => {
   const { cluster, kv } = setUp();
   await cluster.until(async () => {
     await kv.set('k', '', PAUSED);
@@ -128,7 +129,7 @@ test('pauseTtl without a time to live is refused', async (t) => {
   });
 });
 
-test('a counter at its bound gives its key and its time left, also in a transaction', async (t) => {
+longTest('a counter at its bound gives its key and its time left, also in a transaction', async (t) => {
   const { cluster, kv: root } = setUp();
   const kv = root.namespace('app/');
   const max = { max: 5 };

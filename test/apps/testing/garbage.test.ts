@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { KVClient } from '../../../client/client.js';
-import { tableTest } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 import { setUpWired } from './wired-queue.js';
 
 setFlagsFromString('--expose-gc');
@@ -17,7 +17,7 @@ const HOLDS: Record<string, (kv: KVClient) => Promise<AsyncDisposable & { signal
 };
 
 for (const [name, hold] of Object.entries(HOLDS))
-  tableTest.serial(`the listeners on the signal of a ${name} are collected after its end`, async (t) => {
+  longTest.serial(`the listeners on the signal of a ${name} are collected after its end`, async (t) => {
     const { kv, until, sleep } = setUpWired();
     const use = async () => {
       const held = await hold(kv);

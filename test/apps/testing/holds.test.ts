@@ -97,7 +97,7 @@ longTest('no locked increment is lost if its write is returned instead of awaite
   t.is(await cluster.until(() => clients[0]!.get('n')), '20');
 });
 
-test('a release also follows the write of a loop that has not yet seen the signal', async (t) => {
+longTest('a release also follows the write of a loop that has not yet seen the signal', async (t) => {
   const { cluster, kv } = setUp();
   await cluster.until(async () => {
     const lock = await kv.lock('lock');

@@ -33,7 +33,7 @@ test.serial('setImmediate takes no simulated time, and polling with it does not 
   });
 });
 
-test('a simulated client takes every option but those of the connection', async (t) => {
+longTest('a simulated client takes every option but those of the connection', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   const options = { failFast: true, discovery: false, followReplacement: false, fastPath: true };
   const kv = cluster.client({ ...options, literalPrefixes: true });

@@ -205,7 +205,7 @@ async function runComputingJobs(compute: (job: Job) => number): Promise<string[]
   return runs;
 }
 
-test('claims are renewed between handlers that compute', async (t) => {
+longTest('claims are renewed between handlers that compute', async (t) => {
   t.deepEqual(
     await runComputingJobs(() => 200),
     EIGHT.map((id) => `${id}1`),
@@ -223,7 +223,7 @@ longTest('no handler starts on a claim that has ended', async (t) => {
   );
 });
 
-test('a worker says so if its claims keep running out before they are answered', async (t) => {
+longTest('a worker says so if its claims keep running out before they are answered', async (t) => {
   const { cluster, errors, enqueue, work } = setUp(1);
   await enqueue(...EIGHT);
   work(never, { ttlMs: 100 });
@@ -271,7 +271,7 @@ test('a handler that goes on after its commit keeps its slot, and holds back no 
   t.like(await cluster.until(() => queue.get('b')), { state: 'waiting', attempt: 0 });
 });
 
-test('an enqueue does not overtake the job of an earlier transaction', async (t) => {
+longTest('an enqueue does not overtake the job of an earlier transaction', async (t) => {
   const { cluster, kv, queue, work } = setUp(1);
   await cluster.until(() =>
     Promise.all([

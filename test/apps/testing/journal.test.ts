@@ -44,7 +44,7 @@ longTest(
   },
 );
 
-test('a look-up keeps what it has deferred when a close stops another branch', async (t) => {
+longTest('a look-up keeps what it has deferred when a close stops another branch', async (t) => {
   const { cluster, log, work, note } = await setUpJob();
   const worker = work(async (job) => {
     job.defer(() => log.push('released'));
@@ -90,7 +90,7 @@ longTest('a race keeps its winner when a look-up before it is slow in a later ru
   t.deepEqual([log, (await get())?.state], [['after fast'], 'completed']);
 });
 
-test('a step may fail in an async function that is awaited only later', async (t) => {
+longTest('a step may fail in an async function that is awaited only later', async (t) => {
   const { cluster, errors, work, failOnce, get } = await setUpJob();
   work(async (job) => {
     const later = (async () => {
@@ -114,7 +114,7 @@ test('a function that catches the error of its step wins a race against a slow s
   t.deepEqual(log, ['pay', 'declined']);
 });
 
-test('an error with the text of a caught one is another error', async (t) => {
+longTest('an error with the text of a caught one is another error', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();
   work(async (job) => {
     await failOnce(job, 'charge').catch(() => note(job, 'bill'));
@@ -289,7 +289,7 @@ for (const hasSteps of [false, true])
     },
   );
 
-test('a parent that races its children against a timer leaves them its slot', async (t) => {
+longTest('a parent that races its children against a timer leaves them its slot', async (t) => {
   const { cluster, queue, log, work } = await setUpJob();
   work(async (job) => {
     if (job.id !== 'a') return job.value;
@@ -319,7 +319,7 @@ longTest('a step that has lost its race does not make a later wait reach runTime
 });
 
 for (const others of [0, 40])
-  tableTest(
+  longTest(
     `messages and timers keep their order while no worker runs, beside ${others} timers`,
     async (t) => {
       const { cluster, log, work, send } = await setUpJob();
@@ -359,7 +359,7 @@ test('a job that awaits a message is listed at the end of its wait', async (t) =
   t.deepEqual(listed, ['b', 2, 'a', 3]);
 });
 
-test('a cancel leaves no rejection unhandled, and reaches the finally', async (t) => {
+longTest('a cancel leaves no rejection unhandled, and reaches the finally', async (t) => {
   const { cluster, queue, log, work } = await setUpJob();
   work(async (job) => {
     const paid = job.receive('paid').then(() => true);

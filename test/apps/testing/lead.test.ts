@@ -53,7 +53,7 @@ test('the next run waits for a run that is slow to stop, whatever that run throw
   t.regex(errors.join(), /another client changed the key.*refuses the token$/);
 });
 
-test('after its signal aborts, lead keeps the leadership until the work has stopped', async (t) => {
+longTest('after its signal aborts, lead keeps the leadership until the work has stopped', async (t) => {
   const { cluster, kv, lead, stop, errors, readLeader } = setUp();
   const leading = lead(async (leadership) => {
     await untilAborted(leadership);
@@ -68,17 +68,20 @@ test('after its signal aborts, lead keeps the leadership until the work has stop
   t.deepEqual(errors, []);
 });
 
-test('lead ends promptly if its signal aborts while it waits for its turn or for the cluster', async (t) => {
-  for (const isDown of [false, true]) {
-    const { cluster, other, lead, stop } = setUp();
-    await cluster.until(() => other.election('leader').campaign('other'));
-    if (isDown) cluster.crash('n1');
-    const leading = lead(() => Promise.resolve(t.fail()));
-    await cluster.run('1s');
-    stop.abort();
-    await t.notThrowsAsync(cluster.until(() => leading, 1));
-  }
-});
+longTest(
+  'lead ends promptly if its signal aborts while it waits for its turn or for the cluster',
+  async (t) => {
+    for (const isDown of [false, true]) {
+      const { cluster, other, lead, stop } = setUp();
+      await cluster.until(() => other.election('leader').campaign('other'));
+      if (isDown) cluster.crash('n1');
+      const leading = lead(() => Promise.resolve(t.fail()));
+      await cluster.run('1s');
+      stop.abort();
+      await t.notThrowsAsync(cluster.until(() => leading, 1));
+    }
+  },
+);
 
 test('lead resigns and ends when the work returns or throws while still leading', async (t) => {
   const { cluster, lead, readLeader } = setUp();
@@ -110,7 +113,7 @@ longTest(
   },
 );
 
-test('lead rejects for invalid arguments, and when its client is closed', async (t) => {
+longTest('lead rejects for invalid arguments, and when its client is closed', async (t) => {
   const { cluster, kv, lead, errors } = setUp();
   await t.throwsAsync(
     cluster.until(() => lead(untilAborted, { ttlMs: 1 })),
@@ -123,7 +126,7 @@ test('lead rejects for invalid arguments, and when its client is closed', async 
   t.deepEqual(errors, []);
 });
 
-test('lead resolves if a program aborts its signal and then closes the client at once', async (t) => {
+longTest('lead resolves if a program aborts its signal and then closes the client at once', async (t) => {
   const { cluster, kv, lead, errors } = setUp();
   const stop = new AbortController();
   const leaderAndWaiter = [1, 2].map(() => lead(untilAborted, { signal: stop.signal }));
@@ -134,7 +137,7 @@ test('lead resolves if a program aborts its signal and then closes the client at
   t.deepEqual(errors, []);
 });
 
-test('lead rejects if its work uses another client that is closed, even while it stops', async (t) => {
+longTest('lead rejects if its work uses another client that is closed, even while it stops', async (t) => {
   const { cluster, other, stop, lead } = setUp();
   await cluster.until(() => other.close());
   const flush = (leadership: Leadership) => untilAborted(leadership).then(() => other.set('k', 'v'));
@@ -155,7 +158,7 @@ test('a typed wrapper of campaign may return a plain Leadership, which has a tok
   t.is(token, Number(revision));
 });
 
-test('lead refuses a synchronous work, aborts its signal, and resigns', async (t) => {
+longTest('lead refuses a synchronous work, aborts its signal, and resigns', async (t) => {
   const { cluster, lead, readLeader } = setUp();
   const signals: AbortSignal[] = [];
   const refusal = { name: 'InvalidArgumentError', message: /^work must return a promise.*make it async/ };

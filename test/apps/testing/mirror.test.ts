@@ -73,7 +73,7 @@ for (const seed of thinOut([1, 2], 2))
     },
   );
 
-test('a mirror is not connected while no node has a leader, and then goes on', async (t) => {
+longTest('a mirror is not connected while no node has a leader, and then goes on', async (t) => {
   const cluster = simulateCluster({ seed: 3 });
   const kv = cluster.client();
   const mirror = await cluster.until(() => kv.mirror('m/'));

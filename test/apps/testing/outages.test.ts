@@ -4,7 +4,7 @@ import test from 'ava';
 import { type Job, KVError } from 'quorumkv-client';
 import { rateLimitStore } from 'quorumkv/rate-limit';
 import { simulateCluster } from '../../../apps/testing/index.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest, tableTest, thinOut } from '../../support/size.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
@@ -30,7 +30,7 @@ const ENDINGS = {
 
 for (const [ending, end] of Object.entries(ENDINGS)) {
   for (const outageMs of thinOut([19_000, 90_000], 2))
-    test(`a handler that ${ending} during an outage of ${outageMs} ms completes its job`, async (t) => {
+    longTest(`a handler that ${ending} during an outage of ${outageMs} ms completes its job`, async (t) => {
       const { cluster, kv, stop } = setUp();
       const queue = kv.queue('jobs', { maxAttempts: 1 });
       await cluster.until(() => queue.enqueue('a'));
@@ -48,13 +48,16 @@ for (const [ending, end] of Object.entries(ENDINGS)) {
     [500, 1001],
     [undefined, 20_001],
   ] as const)
-    test(`close with timeoutMs ${timeoutMs} ends in an outage in which a handler ${ending}`, async (t) => {
-      const { cluster, kv, stop, measureMs } = setUp();
-      await cluster.until(() => kv.queue('jobs').enqueue('a'));
-      const worker = kv.queue('jobs').work((job) => (stop(), end(job)), { onError });
-      await cluster.run(100);
-      t.true((await measureMs(() => worker.close({ timeoutMs }))) < mostMs);
-    });
+    tableTest(
+      `close with timeoutMs ${timeoutMs} ends in an outage in which a handler ${ending}`,
+      async (t) => {
+        const { cluster, kv, stop, measureMs } = setUp();
+        await cluster.until(() => kv.queue('jobs').enqueue('a'));
+        const worker = kv.queue('jobs').work((job) => (stop(), end(job)), { onError });
+        await cluster.run(100);
+        t.true((await measureMs(() => worker.close({ timeoutMs }))) < mostMs);
+      },
+    );
 }
 
 longTest('with passOnStoreError, no request waits once the cluster is known to be down', async (t) => {
@@ -74,25 +77,28 @@ longTest('with passOnStoreError, no request waits once the cluster is known to b
 });
 
 for (const hasReads of [false, true])
-  test(`failFast writes don't wait while a single node's disk hangs, ${hasReads ? 'with' : 'without'} reads`, async (t) => {
-    const { cluster, kv, measureMs } = setUp();
-    const store = rateLimitStore(kv);
-    store.init({ windowMs: 600_000, passOnStoreError: true });
-    const fail = () => t.throwsAsync(store.increment('a'), { instanceOf: KVError });
-    await cluster.until(() => store.increment('a'));
-    cluster.inject('disk-stall', 40_000);
-    await cluster.until(() =>
-      Promise.all([fail(), hasReads && cluster.sleep(1000).then(() => store.get('b'))]),
-    );
-    for (let second = 0; second < 20; second += 5) {
-      await cluster.run(5000);
-      t.is(await measureMs(fail), 0);
-      t.like(await cluster.until(() => store.get('a')), { totalHits: 1 });
-    }
-    await cluster.run(15_000);
-    // The first failed request may have been counted, and the probes have changed nothing.
-    t.true([2, 3].includes((await cluster.until(() => store.increment('a'))).totalHits));
-  });
+  longTest(
+    `failFast writes don't wait while a single node's disk hangs, ${hasReads ? 'with' : 'without'} reads`,
+    async (t) => {
+      const { cluster, kv, measureMs } = setUp();
+      const store = rateLimitStore(kv);
+      store.init({ windowMs: 600_000, passOnStoreError: true });
+      const fail = () => t.throwsAsync(store.increment('a'), { instanceOf: KVError });
+      await cluster.until(() => store.increment('a'));
+      cluster.inject('disk-stall', 40_000);
+      await cluster.until(() =>
+        Promise.all([fail(), hasReads && cluster.sleep(1000).then(() => store.get('b'))]),
+      );
+      for (let second = 0; second < 20; second += 5) {
+        await cluster.run(5000);
+        t.is(await measureMs(fail), 0);
+        t.like(await cluster.until(() => store.get('a')), { totalHits: 1 });
+      }
+      await cluster.run(15_000);
+      // The first failed request may have been counted, and the probes have changed nothing.
+      t.true([2, 3].includes((await cluster.until(() => store.increment('a'))).totalHits));
+    },
+  );
 
 test('failFast takes neither a restart nor an impatient call for an outage', async (t) => {
   const { cluster, kv, stop } = setUp();

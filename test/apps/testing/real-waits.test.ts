@@ -1,6 +1,5 @@
 import { readFile } from 'node:fs/promises';
 import { setImmediate, setTimeout } from 'node:timers/promises';
-import test from 'ava';
 import type { SimulatedCluster } from '../../../apps/testing/index.js';
 import { longTest } from '../../support/size.js';
 import { setUp } from './simulated-queue.js';
@@ -18,7 +17,7 @@ async function collectWarnings(step: (cluster: SimulatedCluster) => unknown): Pr
   return warnings.join('\n');
 }
 
-test.serial('a step that awaits a file or a real timer is explained, once', async (t) => {
+longTest.serial('a step that awaits a file or a real timer is explained, once', async (t) => {
   for (const step of [() => readFile('package.json'), () => setTimeout(1)])
     t.regex(await collectWarnings(step), /^SimulationWarning: a job in queues\/jobs\/ .* real I\/O .*$/);
 });

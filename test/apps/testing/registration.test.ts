@@ -67,7 +67,7 @@ test('a registered key returns after it is deleted, and after its lease has ende
   t.deepEqual(changes, ['the key was deleted', 'back', 'the key was deleted', 'back']);
 });
 
-test('a restarted process takes over its key, which then outlives the old lease', async (t) => {
+longTest('a restarted process takes over its key, which then outlives the old lease', async (t) => {
   const { cluster, kv, other, register, readHistory } = setUp();
   await register('old');
   await cluster.until(() => kv.close());

@@ -8,7 +8,7 @@ import type { KVClient } from 'quorumkv';
 import { simulateCluster, type SimulatedCluster } from '../../../apps/testing/index.js';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { readPage } from '../../docs/blocks.js';
-import { bySize, longTest, tableTest } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 const SOURCE = readPage('examples/shard-leader.mjs');
 const FENCE = 'tx.check(leadership);';
@@ -62,7 +62,7 @@ async function listOwners({ runShardLeader }: Example, seed: number, fault: Faul
 }
 
 for (const [name, fault] of Object.entries(FAULTS))
-  tableTest(`a ${name} shard leader doesn't overwrite its successor's assignments`, async (t) => {
+  longTest(`a ${name} shard leader doesn't overwrite its successor's assignments`, async (t) => {
     const example = await load(t, SOURCE);
     for (const seed of SEEDS)
       t.deepEqual(await listOwners(example, seed, fault), ['old', 'new'], `seed ${seed}`);

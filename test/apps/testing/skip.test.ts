@@ -72,7 +72,7 @@ longTest(
   },
 );
 
-test('times may have units, and what is no time is refused', async (t) => {
+longTest('times may have units, and what is no time is refused', async (t) => {
   const cluster = simulateCluster({ seed: 4, now: new Date(now) });
   await cluster.run('2s');
   t.is(cluster.now.toISOString(), '2027-03-01T00:00:02.000Z');
@@ -101,7 +101,7 @@ longTest('skip leaps over no job that a worker is about to claim', async (t) => 
   }
 });
 
-test('skip stops whenever a rate admits a job, and passes a queue without workers', async (t) => {
+longTest('skip stops whenever a rate admits a job, and passes a queue without workers', async (t) => {
   const cluster = simulateCluster({ seed: 1, nodes: 1, now });
   const kv = cluster.client();
   const mail = kv.queue('mail');

@@ -3,7 +3,7 @@
 import test from 'ava';
 import type { Job } from 'quorumkv-client';
 import { LOANS_MAX } from '../../../client/operations/queues/worker/slots.js';
-import { longTest, tableTest } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 import { never, setUp, setUpJob } from './simulated-queue.js';
 
 /** After the first approval, the worker can't see whether that branch has ended. */
@@ -32,7 +32,7 @@ test('a job in doubt lends out its slot, and waits for one before it goes on', a
   t.deepEqual([log, errors], [['anna', 'b', 'released b', 'ben', 'released a', 'c'], []]);
 });
 
-test('with idleMs, a job keeps its slot', async (t) => {
+longTest('with idleMs, a job keeps its slot', async (t) => {
   const { cluster, log, enqueue, work, send } = await setUpJob();
   await send('anna');
   work((job) => (job.id === 'a' ? awaitApprovals(job) : log.push(job.id)), { idleMs: '2s' });
@@ -106,7 +106,7 @@ longTest(
   },
 );
 
-test('a job that waits for a dropped step holds up no other', async (t) => {
+longTest('a job that waits for a dropped step holds up no other', async (t) => {
   const { cluster, log, enqueue, work, note, send } = await setUpJob();
   const old = work(async (job) => {
     await cluster.sleep(10);
@@ -122,7 +122,7 @@ test('a job that waits for a dropped step holds up no other', async (t) => {
   t.deepEqual(log, ['dropped', 'b']);
 });
 
-test('a close does not wait for a job that has been in doubt for some seconds', async (t) => {
+longTest('a close does not wait for a job that has been in doubt for some seconds', async (t) => {
   const { cluster, log, work, send, get } = await setUpJob();
   await send('anna');
   const worker = work((job) => awaitApprovals(job).catch(() => log.push('caught')));
@@ -138,7 +138,7 @@ for (const [timeoutMs, stepMs, state, steps] of [
   [10_000, 1000, 'completed', ['first', 'second']],
   [10_000, 6000, 'waiting', ['first']],
 ] as const)
-  tableTest(
+  longTest(
     `a close with the limit ${timeoutMs} during a step of ${stepMs} ms releases the lock`,
     async (t) => {
       const { cluster, kv, log, errors, work, get } = await setUpJob();

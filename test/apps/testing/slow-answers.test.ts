@@ -28,7 +28,7 @@ function setUpOutage(isLast: (text: string) => boolean) {
   return { ...scene, down };
 }
 
-test('a job whose claim is answered only after an outage keeps its attempt', async (t) => {
+longTest('a job whose claim is answered only after an outage keeps its attempt', async (t) => {
   const { queue, kv, until } = setUpOutage(isClaim);
   const { id } = await until(queue.enqueue('', { maxAttempts: 1, keepResultMs: '1h' }));
   const errors: KVError[] = [];
@@ -37,7 +37,7 @@ test('a job whose claim is answered only after an outage keeps its attempt', asy
   t.like(errors, [{ retryable: true, outcome: 'unknown' }]);
 });
 
-test("a close waits for an unanswered claim no longer than the client's time limit", async (t) => {
+longTest("a close waits for an unanswered claim no longer than the client's time limit", async (t) => {
   const { cluster, queue, kv, until, down } = setUpOutage(isClaim);
   await until(queue.enqueue(''));
   const worker = kv.queue('jobs').work(() => undefined, { onError: () => undefined });
@@ -47,7 +47,7 @@ test("a close waits for an unanswered claim no longer than the client's time lim
   t.true(cluster.world.nowMs - startMs <= 10_000);
 });
 
-test('a lock that an aborted request has taken is given back after an outage', async (t) => {
+longTest('a lock that an aborted request has taken is given back after an outage', async (t) => {
   const { kv, until, sleep, down } = setUpOutage((text) => /\/lock|"op":"lock"/.test(text));
   const stop = new AbortController();
   void down.then(() => stop.abort());
@@ -56,7 +56,7 @@ test('a lock that an aborted request has taken is given back after an outage', a
   t.false(await until(kv.has('l')));
 });
 
-test('a job with a short runTimeoutMs keeps its attempt if its claim is answered late', async (t) => {
+longTest('a job with a short runTimeoutMs keeps its attempt if its claim is answered late', async (t) => {
   const { queue, kv, until, sleep } = setUpWired(async (text, send) => {
     const answer = await send();
     if (isClaim(text)) await sleep(1600);
@@ -98,7 +98,7 @@ for (const [name, end] of Object.entries(ENDINGS))
     );
 
 for (const autoPipeline of [true, false])
-  tableTest(
+  longTest(
     `with one slot, a slow commit lets no job pass the next urgent one (pipelines: ${autoPipeline})`,
     async (t) => {
       const { queue, kv, until, sleep } = setUpWired(
@@ -188,23 +188,26 @@ const UPDATES: Record<
 };
 
 for (const [name, update] of Object.entries(UPDATES))
-  test(`${name} outlasts a few conflicts while a node holds each call for half of its time limit`, async (t) => {
-    const { kv, other, until, sleep } = setUpWired(
-      async (text, send) => {
-        if (!text.includes('/sessions')) await sleep(450);
-        return send();
-      },
-      { timeoutMs: 1000 },
-    );
-    let runs = 0;
-    await until(
-      update(kv, async (text = '') => {
-        if ((runs += 1) <= 3) await other.set('k', `${text}other `);
-        return `${text}own`;
-      }),
-    );
-    t.is(await until(other.get('k')), 'other other other own');
-  });
+  tableTest(
+    `${name} outlasts a few conflicts while a node holds each call for half of its time limit`,
+    async (t) => {
+      const { kv, other, until, sleep } = setUpWired(
+        async (text, send) => {
+          if (!text.includes('/sessions')) await sleep(450);
+          return send();
+        },
+        { timeoutMs: 1000 },
+      );
+      let runs = 0;
+      await until(
+        update(kv, async (text = '') => {
+          if ((runs += 1) <= 3) await other.set('k', `${text}other `);
+          return `${text}own`;
+        }),
+      );
+      t.is(await until(other.get('k')), 'other other other own');
+    },
+  );
 
 for (const [name, open] of Object.entries({
   watch: (kv: KVClient, signal: AbortSignal) => kv.watch({ prefix: '' }, { signal }).next(),

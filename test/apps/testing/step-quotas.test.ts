@@ -1,6 +1,5 @@
 /** Jobs with steps at a full quota. */
 
-import test from 'ava';
 import { findTroubles } from '../../../api/queue-trouble.js';
 import { createNamespace } from '../../../apps/testing/client.js';
 import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
@@ -25,7 +24,7 @@ async function fillQueue() {
   return { queue, run, until, limit, charges: [] as string[] };
 }
 
-test('jobs with small steps and messages finish at a full quota of keys', async (t) => {
+longTest('jobs with small steps and messages finish at a full quota of keys', async (t) => {
   const { queue, run, until, limit, charges } = await fillQueue();
   await limit(4, 0);
   await t.throwsAsync(until(queue.enqueue('d')), { code: 'disk-full' });

@@ -110,7 +110,7 @@ longTest('the loser of a race does not suspend the job, until it is awaited agai
   t.deepEqual([log, errors], [['reminder 1', 'reminder 2', 'thanks'], []]);
 });
 
-test('every run gets the same copy of an error, with its causes and data', async (t) => {
+longTest('every run gets the same copy of an error, with its causes and data', async (t) => {
   const { cluster, log, errors, work, note, failOnce } = await setUpJob();
   class Declined extends Error {}
   const cause = Object.assign(new Declined('declined'), { code: 'E42', config: { token: 'secret' } });
@@ -212,7 +212,7 @@ longTest('neither a step within the failing one nor the next of a pool makes an 
   t.like(await get(), { state: 'completed' });
 });
 
-test('a job ends without the loser of a race, but waits for a step that is not awaited', async (t) => {
+longTest('a job ends without the loser of a race, but waits for a step that is not awaited', async (t) => {
   const { cluster, kv, log, errors, work, get } = await setUpJob();
   work(async (job) => {
     const write = (name: string, ms: number) =>
@@ -227,7 +227,7 @@ test('a job ends without the loser of a race, but waits for a step that is not a
   t.deepEqual(await cluster.until(() => kv.getMany(['unawaited', 'logged', 'late'])), ['v', 'v', undefined]);
 });
 
-test('what a run defers is done before the next one, after a wait as after an error', async (t) => {
+longTest('what a run defers is done before the next one, after a wait as after an error', async (t) => {
   const { cluster, log, errors, work, get } = await setUpJob();
   work(
     async (job) => {
@@ -274,7 +274,7 @@ test('other work beside a wait is not left behind', async (t) => {
   t.like(await stats(), EMPTY);
 });
 
-test('a new deployment may add and drop steps', async (t) => {
+longTest('a new deployment may add and drop steps', async (t) => {
   const { cluster, log, work, note } = await setUpJob();
   const deploy = (...names: string[]) =>
     work(async (job) => {
@@ -301,7 +301,7 @@ test('a worker that has lost its job stores no step, and starts none', async (t)
   t.false(await cluster.until(() => kv.has('k')));
 });
 
-test('a step outlasts an outage, without an error and without using an attempt', async (t) => {
+longTest('a step outlasts an outage, without an error and without using an attempt', async (t) => {
   const { cluster, log, errors, work, get } = await setUpJob();
   work(
     async (job) => {

@@ -10,7 +10,7 @@ import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import { originOf } from '../../../apps/testing/http/transport.js';
 import { Random } from '../../../apps/testing/random.js';
 import { KVClient } from '../../../client/client.js';
-import { bySize, longTest, tableTest } from '../../support/size.js';
+import { bySize, longTest } from '../../support/size.js';
 
 const TIMEOUT_MS = 60_000;
 /** An event that takes longer after its write was acknowledged counts as missed. */
@@ -161,7 +161,7 @@ longTest.serial(
 );
 
 for (const target of [{ key: 'k' }, { prefix: 'k' }])
-  tableTest(`a watch that loads ${JSON.stringify(target)} during an update holds up no write`, async (t) => {
+  longTest(`a watch that loads ${JSON.stringify(target)} during an update holds up no write`, async (t) => {
     const cluster = simulateCluster({ seed: 1, nodes: 1 });
     const kv = cluster.client();
     await cluster.until(() => kv.set('k', 'old'));

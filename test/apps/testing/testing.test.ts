@@ -235,19 +235,22 @@ test('options and values of calls are checked as by the real client', async (t) 
   await t.throwsAsync(kv.get('a', { signal }), { instanceOf: AbortedError });
 });
 
-test('nodes that are starting crash, too; a call to them ends when that of the real client would', async (t) => {
-  const cluster = simulateCluster({ seed: 1 });
-  for (const id of cluster.nodes) cluster.crash(id);
-  const startMs = cluster.nowMs;
-  await cluster.until(() => t.throwsAsync(cluster.client().get('a')));
-  const tookMs = cluster.nowMs - startMs;
-  t.true(tookMs > 9_000 && tookMs <= 10_000, String(tookMs));
-  // Two of them elect a leader before the third has ever run.
-  for (const id of ['n2', 'n3']) cluster.restart(id);
-  await cluster.run(2000);
-  cluster.heal();
-  await cluster.until(() => cluster.client().set('a', '1'));
-});
+longTest(
+  'nodes that are starting crash, too; a call to them ends when that of the real client would',
+  async (t) => {
+    const cluster = simulateCluster({ seed: 1 });
+    for (const id of cluster.nodes) cluster.crash(id);
+    const startMs = cluster.nowMs;
+    await cluster.until(() => t.throwsAsync(cluster.client().get('a')));
+    const tookMs = cluster.nowMs - startMs;
+    t.true(tookMs > 9_000 && tookMs <= 10_000, String(tookMs));
+    // Two of them elect a leader before the third has ever run.
+    for (const id of ['n2', 'n3']) cluster.restart(id);
+    await cluster.run(2000);
+    cluster.heal();
+    await cluster.until(() => cluster.client().set('a', '1'));
+  },
+);
 
 test('a task that waits for something real is reported', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
@@ -257,7 +260,7 @@ test('a task that waits for something real is reported', async (t) => {
   );
 });
 
-test('as by default in a real cluster, the leader leaves one of two followers spare', async (t) => {
+longTest('as by default in a real cluster, the leader leaves one of two followers spare', async (t) => {
   const cluster = new SimulatedCluster(3, new Random(1), REAL_LIMITS);
   await cluster.run(3000);
   const { progress } = cluster.leader()!.node!.state.current as LeaderState;

@@ -5,7 +5,7 @@ import test from 'ava';
 import type { KVClient, Tx } from 'quorumkv';
 import { KeyvQuorum } from 'quorumkv/keyv';
 import { simulateCluster } from '../../../apps/testing/index.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const REFUSAL = {
   code: 'invalid-argument',
@@ -27,60 +27,63 @@ test("a client's stale default doesn't let a callback read outside tx", async (t
   });
 });
 
-test('a callback may not write or read current keys through its client, and is told the remedy', async (t) => {
-  const { cluster, kv } = setUp();
-  await cluster.until(async () => {
-    const [lease, registration] = [await kv.lease(), await kv.register('me', 'up')];
-    const { revision } = await kv.set('n', '100');
-    const [nested, queue] = [kv.namespace('in/'), kv.queue('q')];
-    const calls: [() => Promise<unknown>, string][] = [
-      [() => kv.get('n'), 'tx.get,'],
-      [() => nested.getEntry('n'), 'tx.getEntry'],
-      [() => kv.getMany(['n']), 'tx.getMany'],
-      [() => kv.getMany(['n', 'm']), 'tx.getMany'],
-      [() => kv.has('n'), 'tx.has'],
-      [() => kv.list().next(), 'tx.list'],
-      [() => kv.listPages().next(), 'tx.list'],
-      [() => kv.listPage(), 'tx.list'],
-      [() => kv.count(), 'tx.count'],
-      [() => nested.set('n', ''), 'tx.set'],
-      [() => kv.increment('n'), 'tx.increment'],
-      [() => kv.incrementEntry('n'), 'tx.increment'],
-      [() => kv.update('n', () => ''), 'tx.get and tx.set'],
-      [() => kv.expire('n', '1s'), 'tx.set'],
-      [() => kv.delete('n'), 'tx.delete'],
-      [() => kv.getAndDelete('n'), 'tx.delete'],
-      [() => kv.deletePrefix('in/'), 'tx.delete'],
-      [() => kv.publish('news', ''), 'tx.publish'],
-      [() => nested.transact((tx) => tx.increment('n', -10)), 'pass tx'],
-      [() => kv.transaction({ then: [{ op: 'delete', key: 'n' }] }), 'through tx'],
-      [() => kv.atomic().delete('n').commit(), 'to tx'],
-      [() => lease.set('n', ''), 'tx.set'],
-      [() => queue.enqueue(''), 'tx.enqueue'],
-      [() => queue.cancel('1'), 'tx.cancel'],
-      [() => queue.send('1', 'name'), 'tx.send'],
-      [() => queue.pause(), 'queue.pause'],
-      [() => queue.drain(), 'queue.drain'],
-      [() => queue.schedule('daily', '0 0 * * *', ''), 'queue.schedule'],
-      [() => queue.delete(), 'queue.delete'],
-      [() => kv.revert('n'), 'revert'],
-      [() => kv.register('you', ''), 'register'],
-      [() => registration.update('down'), 'registration.update'],
-      [() => kv.keepHistory('in/'), 'keepHistory'],
-    ];
-    for (const [call, remedy] of calls) {
-      const refused = kv.transact(async (tx) => {
-        tx.set('written', (await tx.get('n'))!);
-        await call();
-      });
-      const error = await t.throwsAsync(refused, REFUSAL, String(call));
-      t.true(error.message.includes(remedy), error.message);
-      t.like(error, { outcome: 'not-applied' });
-    }
-    t.like(await kv.getEntry('n'), { value: '100', revision });
-    t.deepEqual([await kv.count(), await kv.get('me')], [2, 'up']);
-  });
-});
+longTest(
+  'a callback may not write or read current keys through its client, and is told the remedy',
+  async (t) => {
+    const { cluster, kv } = setUp();
+    await cluster.until(async () => {
+      const [lease, registration] = [await kv.lease(), await kv.register('me', 'up')];
+      const { revision } = await kv.set('n', '100');
+      const [nested, queue] = [kv.namespace('in/'), kv.queue('q')];
+      const calls: [() => Promise<unknown>, string][] = [
+        [() => kv.get('n'), 'tx.get,'],
+        [() => nested.getEntry('n'), 'tx.getEntry'],
+        [() => kv.getMany(['n']), 'tx.getMany'],
+        [() => kv.getMany(['n', 'm']), 'tx.getMany'],
+        [() => kv.has('n'), 'tx.has'],
+        [() => kv.list().next(), 'tx.list'],
+        [() => kv.listPages().next(), 'tx.list'],
+        [() => kv.listPage(), 'tx.list'],
+        [() => kv.count(), 'tx.count'],
+        [() => nested.set('n', ''), 'tx.set'],
+        [() => kv.increment('n'), 'tx.increment'],
+        [() => kv.incrementEntry('n'), 'tx.increment'],
+        [() => kv.update('n', () => ''), 'tx.get and tx.set'],
+        [() => kv.expire('n', '1s'), 'tx.set'],
+        [() => kv.delete('n'), 'tx.delete'],
+        [() => kv.getAndDelete('n'), 'tx.delete'],
+        [() => kv.deletePrefix('in/'), 'tx.delete'],
+        [() => kv.publish('news', ''), 'tx.publish'],
+        [() => nested.transact((tx) => tx.increment('n', -10)), 'pass tx'],
+        [() => kv.transaction({ then: [{ op: 'delete', key: 'n' }] }), 'through tx'],
+        [() => kv.atomic().delete('n').commit(), 'to tx'],
+        [() => lease.set('n', ''), 'tx.set'],
+        [() => queue.enqueue(''), 'tx.enqueue'],
+        [() => queue.cancel('1'), 'tx.cancel'],
+        [() => queue.send('1', 'name'), 'tx.send'],
+        [() => queue.pause(), 'queue.pause'],
+        [() => queue.drain(), 'queue.drain'],
+        [() => queue.schedule('daily', '0 0 * * *', ''), 'queue.schedule'],
+        [() => queue.delete(), 'queue.delete'],
+        [() => kv.revert('n'), 'revert'],
+        [() => kv.register('you', ''), 'register'],
+        [() => registration.update('down'), 'registration.update'],
+        [() => kv.keepHistory('in/'), 'keepHistory'],
+      ];
+      for (const [call, remedy] of calls) {
+        const refused = kv.transact(async (tx) => {
+          tx.set('written', (await tx.get('n'))!);
+          await call();
+        });
+        const error = await t.throwsAsync(refused, REFUSAL, String(call));
+        t.true(error.message.includes(remedy), error.message);
+        t.like(error, { outcome: 'not-applied' });
+      }
+      t.like(await kv.getEntry('n'), { value: '100', revision });
+      t.deepEqual([await kv.count(), await kv.get('me')], [2, 'up']);
+    });
+  },
+);
 
 test('a refusal that the callback catches still fails its transaction, and no other', async (t) => {
   const { cluster, kv } = setUp();
@@ -98,18 +101,21 @@ test('a refusal that the callback catches still fails its transaction, and no ot
   });
 });
 
-test('the work of lead, a bound function and a separate client run outside the transaction', async (t) => {
-  const { cluster, kv, other } = setUp();
-  const log = AsyncResource.bind(() => kv.set('bound', '1'));
-  await cluster.until(async () => {
-    await kv.transact(async (tx) => {
-      await kv.election('leader').lead('me', () => kv.set('led', '1'));
-      await Promise.all([log(), other.set('separate', '1')]);
-      tx.set('own', '1');
+longTest(
+  'the work of lead, a bound function and a separate client run outside the transaction',
+  async (t) => {
+    const { cluster, kv, other } = setUp();
+    const log = AsyncResource.bind(() => kv.set('bound', '1'));
+    await cluster.until(async () => {
+      await kv.transact(async (tx) => {
+        await kv.election('leader').lead('me', () => kv.set('led', '1'));
+        await Promise.all([log(), other.set('separate', '1')]);
+        tx.set('own', '1');
+      });
+      t.deepEqual(await kv.getMany(['led', 'bound', 'separate', 'own']), ['1', '1', '1', '1']);
     });
-    t.deepEqual(await kv.getMany(['led', 'bound', 'separate', 'own']), ['1', '1', '1', '1']);
-  });
-});
+  },
+);
 
 test("a job's transaction has the same rule, and can't be started inside another", async (t) => {
   const { cluster, kv } = setUp();
@@ -222,7 +228,7 @@ const EDITS: Record<string, (tx: Tx) => Promise<unknown>> = {
 };
 
 for (const [name, read] of Object.entries(EDITS))
-  test(`a set after tx.${name} must say what becomes of the TTL or the lease`, async (t) => {
+  tableTest(`a set after tx.${name} must say what becomes of the TTL or the lease`, async (t) => {
     const { cluster, kv } = setUp();
     await cluster.until(async () => {
       const lease = (await kv.lease()).id;
@@ -248,7 +254,7 @@ for (const [name, read] of Object.entries(EDITS))
     });
   });
 
-test('a set of an unread or deleted key drops its TTL, and a second set is checked too', async (t) => {
+longTest('a set of an unread or deleted key drops its TTL, and a second set is checked too', async (t) => {
   const { cluster, kv } = setUp();
   const befores: ((tx: Tx) => unknown)[] = [
     () => undefined,

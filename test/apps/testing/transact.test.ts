@@ -4,7 +4,7 @@ import test from 'ava';
 import { codecs, type Tx } from 'quorumkv-client';
 import { simulateCluster, type SimulationOptions } from '../../../apps/testing/index.js';
 import { Random } from '../../../apps/testing/random.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest, tableTest, thinOut } from '../../support/size.js';
 
 function setUp(options: SimulationOptions = { seed: 1 }) {
   const cluster = simulateCluster(options);
@@ -15,7 +15,7 @@ function setUp(options: SimulationOptions = { seed: 1 }) {
 const times = <T>(length: number, task: (index: number) => Promise<T>) =>
   Promise.all(Array.from({ length }, (_, index) => task(index)));
 
-test('a transaction changes over to other namespaces, also that of a job', async (t) => {
+longTest('a transaction changes over to other namespaces, also that of a job', async (t) => {
   const { cluster, kv, other } = setUp();
   const names = kv.namespace('names/', { codec: codecs.string });
   const stock = kv.namespace('stock/');
@@ -103,7 +103,7 @@ test('transact reads its own writes, and writes nothing if it throws or takes to
   });
 });
 
-test('transact allows no write skew over missing keys', async (t) => {
+longTest('transact allows no write skew over missing keys', async (t) => {
   const { cluster, kv, other } = setUp();
   const claim = (own: string, rival: string) => async (tx: Tx<number>) => {
     if ((await tx.get(rival)) === undefined) tx.set(own, 1);
@@ -114,19 +114,22 @@ test('transact allows no write skew over missing keys', async (t) => {
 });
 
 for (const isCompacted of [false, true])
-  test(`a run sees one revision, ${isCompacted ? 'or starts over without history' : 'whatever others write'}`, async (t) => {
-    const { cluster, kv, other } = setUp();
-    await cluster.until(async () => {
-      await kv.atomic().set('a', 0).set('b', 0).set('deleted', 0).commit();
-      const seen = await kv.transact(async (tx) => {
-        const first = await tx.get('a');
-        await other.atomic().increment('a').increment('b').delete('deleted').increment('new').commit();
-        if (isCompacted) await other.compact((await other.set('later', 0)).revision);
-        return [first, ...(await tx.getMany(['b', 'deleted', 'new']).catch(() => []))];
+  tableTest(
+    `a run sees one revision, ${isCompacted ? 'or starts over without history' : 'whatever others write'}`,
+    async (t) => {
+      const { cluster, kv, other } = setUp();
+      await cluster.until(async () => {
+        await kv.atomic().set('a', 0).set('b', 0).set('deleted', 0).commit();
+        const seen = await kv.transact(async (tx) => {
+          const first = await tx.get('a');
+          await other.atomic().increment('a').increment('b').delete('deleted').increment('new').commit();
+          if (isCompacted) await other.compact((await other.set('later', 0)).revision);
+          return [first, ...(await tx.getMany(['b', 'deleted', 'new']).catch(() => []))];
+        });
+        t.deepEqual(seen, isCompacted ? [1, 1, undefined, 1] : [0, 0, 0, undefined]);
       });
-      t.deepEqual(seen, isCompacted ? [1, 1, undefined, 1] : [0, 0, 0, undefined]);
-    });
-  });
+    },
+  );
 
 longTest('transactions on one key all succeed, in a few runs each, and no client starves', async (t) => {
   const { cluster, connect, kv } = setUp();

@@ -56,7 +56,7 @@ test('progress follows the initial entries, and each revision that also wrote ot
   resumed.forEach((seen, at) => t.deepEqual(changesOf(seen), changesOf(all.slice(at + 1))));
 });
 
-test('a watch that resumes after the last watched change of a revision gets its end', async (t) => {
+longTest('a watch that resumes after the last watched change of a revision gets its end', async (t) => {
   const { cluster, kv, collect } = setUp();
   const first = collect(kv.watch({ key: 'a' }));
   await cluster.until(() => kv.atomic().set('a', '').set('b', '').commit());
@@ -67,7 +67,7 @@ test('a watch that resumes after the last watched change of a revision gets its 
   t.true(Number(resumed[0]?.revision) >= Number(first[0]?.revision));
 });
 
-test('revisions that arrive together share progress, for up to 100 changes', async (t) => {
+longTest('revisions that arrive together share progress, for up to 100 changes', async (t) => {
   const { cluster, kv, collect } = setUp();
   const { revision } = await cluster.until(() => kv.set('start', ''));
   await cluster.until(async () => {
@@ -107,7 +107,7 @@ longTest('a quiet watch gets progress every 15 to 30 s, also if it stores each c
   t.true(seen.every(isProgress));
 });
 
-test('a subscription and the events of a queue yield progress too', async (t) => {
+longTest('a subscription and the events of a queue yield progress too', async (t) => {
   const { cluster, kv, collect } = setUp();
   const queue = kv.queue('mail');
   const messages = collect(await cluster.until(() => kv.subscribe('news', { progress: true, after: null })));

@@ -4,7 +4,7 @@ import test from 'ava';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
 import { rateLimitStore } from 'quorumkv/rate-limit';
-import { bySize, longTest, thinOut } from '../../support/size.js';
+import { bySize, longTest, tableTest, thinOut } from '../../support/size.js';
 import { compareStores, MAX_AGE_MS, startExpress, startWorld, type WebWorld } from './web-requests.js';
 
 const MODULES = { session, rateLimit };
@@ -37,7 +37,7 @@ longTest.serial('a login that has expired during an outage is over', async (t) =
 });
 
 for (const toucher of ['this release', '0.4.0'])
-  test.serial(`a session that ${toucher} has touched beyond its maxAge survives a save`, async (t) => {
+  longTest.serial(`a session that ${toucher} has touched beyond its maxAge survives a save`, async (t) => {
     const world = await startWorld(t);
     const request = await startExpress(t, MODULES, { rolling: true }, world);
     await request('/login');
@@ -53,7 +53,7 @@ for (const toucher of ['this release', '0.4.0'])
   });
 
 for (const cookie of [{ maxAge: 7_200_000 }, {}])
-  test.serial(
+  longTest.serial(
     `touches within a minute write nothing, with the cookie ${JSON.stringify(cookie)}`,
     async (t) => {
       const world = await startWorld(t);
@@ -69,7 +69,7 @@ for (const cookie of [{ maxAge: 7_200_000 }, {}])
   );
 
 for (const skewMs of [-3_600_000, 3_600_000])
-  test.serial(`a rate limit holds if the application's clock is off by ${skewMs} ms`, async (t) => {
+  tableTest.serial(`a rate limit holds if the application's clock is off by ${skewMs} ms`, async (t) => {
     const { kv, run, pass } = await startWorld(t);
     const { now } = Date;
     Date.now = () => now() + skewMs;

@@ -163,7 +163,7 @@ longTest('a deposed leader that still ships does no harm to the archive', async 
   await assertComplete(t, target, second, log);
 });
 
-test('an idle cluster writes nothing, but notices that its target has gone', async (t) => {
+longTest('an idle cluster writes nothing, but notices that its target has gone', async (t) => {
   const { target, log, start } = setUp(t);
   const archiver = start(log, { everyMs: 1 });
   await whenArchived(archiver, log);
@@ -208,7 +208,7 @@ longTest('writes to the target that fail, hang, or succeed unnoticed leave no ga
   t.is(archiver.catalog?.segmentCount, (await readCatalog(target)).segmentCount);
 });
 
-test('when the log is gone, the archive gets a gap that a full backup ends', async (t) => {
+longTest('when the log is gone, the archive gets a gap that a full backup ends', async (t) => {
   const { target, log, start } = setUp(t);
   const archiver = start(log);
   await whenArchived(archiver, log);
@@ -226,7 +226,7 @@ test('when the log is gone, the archive gets a gap that a full backup ends', asy
   t.is((await readEntries(target, -1)).length, 3);
 });
 
-test('a full backup that hangs holds up neither the segments nor the stop', async (t) => {
+longTest('a full backup that hangs holds up neither the segments nor the stop', async (t) => {
   const { target, log, start } = setUp(t);
   const archiver = start(log, { everyMs: 1 });
   await whenArchived(archiver, log);
@@ -516,7 +516,7 @@ function encryptWith(log: MemoryLog, current: WrappingKey) {
   return { keys, parts, announced };
 }
 
-test('a key rotation is announced only after its full backup, even without writes', async (t) => {
+longTest('a key rotation is announced only after its full backup, even without writes', async (t) => {
   const { target, log, start } = setUp(t);
   const { keys, parts, announced } = encryptWith(log, OLD_KEY);
   // The clock is set back at the rotation, which must not make the old backup sort last.

@@ -53,7 +53,7 @@ simulate(
   },
 );
 
-simulate('what is not supported throws, and fails no other call', async (t, { queue }) => {
+simulateLong('what is not supported throws, and fails no other call', async (t, { queue }) => {
   await Promise.all([
     t.throwsAsync(queue.add('job', {}, { priority: -1 }), { message: /from 0 to 2097151/ }),
     t.throwsAsync(queue.setGlobalConcurrency(0), { message: /concurrency/ }),
@@ -122,7 +122,7 @@ simulate('events resume after an id, also within one transaction', async (t, { q
   }
 });
 
-simulate('lifo puts a job before those of its priority', async (t, { queue, take }) => {
+simulateLong('lifo puts a job before those of its priority', async (t, { queue, take }) => {
   for (const name of 'abcd') await queue.add(name, {}, { lifo: name === 'b' || name === 'd' });
   for (const name of 'dbac') t.is((await take())!.name, name);
 });
@@ -136,7 +136,7 @@ simulate('the engine refuses lifo with a group or a delay', async (t, { kv }) =>
   }
 });
 
-simulate(
+simulateLong(
   'a job of an idle queue takes four commits, with the event drained',
   async (t, { kv, queue, take, listen }) => {
     const run = async () => {
@@ -152,7 +152,7 @@ simulate(
   },
 );
 
-simulate(
+simulateLong(
   'a worker sees what others have changed before and during a run',
   async (t, { queue, take }, cluster) => {
     const other = await createInstance(cluster.client()).queue.add('job', 'old');
@@ -183,7 +183,7 @@ simulate('a job that is added and removed in one commit leaves nothing', async (
   t.like(await engine.stats(), { delayed: 1 });
 });
 
-simulate("a bulk retry or promotion doesn't overtake a more urgent job", async (t, { queue, take }) => {
+simulateLong("a bulk retry or promotion doesn't overtake a more urgent job", async (t, { queue, take }) => {
   await queue.add('retried', {}, { priority: 5 });
   await (await take())!.moveToFailed(new Error('no route'), TOKEN);
   await queue.add('promoted', {}, { priority: 3, delay: 3_600_000 });

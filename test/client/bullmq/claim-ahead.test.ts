@@ -28,17 +28,20 @@ simulate('a quick job takes one request', async (t, one) => {
   t.is(requests.count, 10);
 });
 
-simulate('a worker fills a slot with one request, and claims none beyond them', async (t, one, cluster) => {
-  const { kv, take } = createInstance(cluster.client(), { concurrency: 10 });
-  await one.queue.addBulk(Array.from({ length: 20 }, (_, at) => ({ name: String(at), data: {} })));
-  await take();
-  const requests = countRequests(kv);
-  for (let name = 1; name < 10; name += 1) t.is((await take())?.name, String(name));
-  t.is(requests.count, 9);
-  t.like(await one.engine.stats(), { active: 10 });
-});
+simulateLong(
+  'a worker fills a slot with one request, and claims none beyond them',
+  async (t, one, cluster) => {
+    const { kv, take } = createInstance(cluster.client(), { concurrency: 10 });
+    await one.queue.addBulk(Array.from({ length: 20 }, (_, at) => ({ name: String(at), data: {} })));
+    await take();
+    const requests = countRequests(kv);
+    for (let name = 1; name < 10; name += 1) t.is((await take())?.name, String(name));
+    t.is(requests.count, 9);
+    t.like(await one.engine.stats(), { active: 10 });
+  },
+);
 
-simulate('a worker that refills its last slot claims no further job', async (t, one, cluster) => {
+simulateLong('a worker that refills its last slot claims no further job', async (t, one, cluster) => {
   const { take } = createInstance(cluster.client(), { concurrency: 3 });
   await one.queue.addBulk(Array.from({ length: 20 }, (_, at) => ({ name: String(at), data: {} })));
   const jobs = [await take(), await take(), await take()];
@@ -59,14 +62,14 @@ simulate('under a rate limit, no job is claimed that could not start', async (t,
   t.is(await readRevision(), revision + 1);
 });
 
-simulate('a worker that stops filling its slots gives the next job back', async (t, one, cluster) => {
+simulateLong('a worker that stops filling its slots gives the next job back', async (t, one, cluster) => {
   await one.queue.addBulk(Array.from({ length: 5 }, (_, at) => ({ name: String(at), data: {} })));
   await createInstance(cluster.client(), { concurrency: 10 }).take();
   await cluster.sleep(100);
   t.like(await one.take(), { name: '1', attemptsStarted: 1, stalledCounter: 0 });
 });
 
-simulate('a slow job, and a worker that closes, give the next one back', async (t, one, cluster) => {
+simulateLong('a slow job, and a worker that closes, give the next one back', async (t, one, cluster) => {
   const { next } = await warmUp(one);
   t.like(await one.engine.stats(), { active: 2 });
   await cluster.sleep(100);
@@ -76,7 +79,7 @@ simulate('a slow job, and a worker that closes, give the next one back', async (
   t.like(await one.engine.stats(), { active: 2, failed: 0 });
 });
 
-simulate('a pause by another process stops the job that is held', async (t, one, cluster) => {
+simulateLong('a pause by another process stops the job that is held', async (t, one, cluster) => {
   const other = createInstance(cluster.client());
   await other.queue.resume();
   const { next } = await warmUp(one);
@@ -84,7 +87,7 @@ simulate('a pause by another process stops the job that is held', async (t, one,
   t.is(await next(), undefined);
 });
 
-simulate('a job that is held can be removed', async (t, one) => {
+simulateLong('a job that is held can be removed', async (t, one) => {
   const { next, held } = await warmUp(one);
   await held.remove();
   t.is(await next(), '4');
@@ -100,8 +103,11 @@ for (const [held, added] of [
   [{ priority: 2 }, { priority: 1 }],
   [{}, { lifo: true }],
 ] as const)
-  simulate(`a handler's job with ${JSON.stringify(added)} passes the one that is held`, async (t, one) => {
-    const { next } = await warmUp(one, held);
-    await one.queue.add('urgent', {}, added);
-    t.deepEqual([await next(), await next()], ['urgent', '3']);
-  });
+  simulateLong(
+    `a handler's job with ${JSON.stringify(added)} passes the one that is held`,
+    async (t, one) => {
+      const { next } = await warmUp(one, held);
+      await one.queue.add('urgent', {}, added);
+      t.deepEqual([await next(), await next()], ['urgent', '3']);
+    },
+  );

@@ -1,6 +1,6 @@
 /** What calls ask of a node. `test/store/range-reader.test.ts` bounds the rows behind that. */
 
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv';
 import { MIB, startNode } from '../../server/http/harness.js';
 import { longTest } from '../../support/size.js';
@@ -37,7 +37,7 @@ longTest.serial('jobs without children are removed without a listing', async (t)
   t.is(await queue.count(), 0);
 });
 
-test.serial('any page lists only its own jobs', async (t) => {
+longTest.serial('any page lists only its own jobs', async (t) => {
   const { queue, service, ids } = await openQueue(t);
   for (const [start, end] of [
     [0, 4],

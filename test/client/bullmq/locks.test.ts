@@ -40,7 +40,7 @@ simulate('a stalled job waits for a check that is near, but not for long', async
   await t.notThrowsAsync((await take())!.moveToCompleted(1, TOKEN, false));
 });
 
-simulate(
+simulateLong(
   'no lock runs out while a worker fills its slots, but all do afterwards',
   async (t, { kv, queue, engine }, cluster) => {
     const concurrency = 16;
@@ -71,7 +71,7 @@ simulateLong('a job can be removed from the moment that its lock is over', async
   t.like(await one.engine.stats(), { active: 0, waiting: 1 });
 });
 
-simulate('a job whose start was slow gets a whole lock', async (t, one, cluster) => {
+simulateLong('a job whose start was slow gets a whole lock', async (t, one, cluster) => {
   await one.queue.addBulk(createJobs(1));
   const { kv, take } = createInstance(cluster.client());
   const { transport } = new Store(kv as never).internals.namespace.context;
@@ -86,7 +86,7 @@ simulate('a job whose start was slow gets a whole lock', async (t, one, cluster)
   t.like(await one.engine.stats(), { active: 1 });
 });
 
-simulate('a check that outlasts its worker and the client reports no error', async (t, one, cluster) => {
+simulateLong('a check that outlasts its worker and the client reports no error', async (t, one, cluster) => {
   await one.queue.addBulk(createJobs(1));
   await one.take();
   await cluster.sleep(2 * LOCK_MS);
@@ -97,7 +97,7 @@ simulate('a check that outlasts its worker and the client reports no error', asy
   t.deepEqual(await check, []);
 });
 
-simulate('a job that was abandoned loses its lock while its worker polls', async (t, one, cluster) => {
+simulateLong('a job that was abandoned loses its lock while its worker polls', async (t, one, cluster) => {
   await one.queue.addBulk(createJobs(1));
   const { take } = createInstance(cluster.client(), { concurrency: 5 });
   const { id } = (await take())!;
@@ -131,7 +131,7 @@ for (const finder of ['claim', 'check'])
     },
   );
 
-simulate('a worker runs its first job before it has filled its slots', async (t, { kv, queue }) => {
+simulateLong('a worker runs its first job before it has filled its slots', async (t, { kv, queue }) => {
   const concurrency = 50;
   await queue.addBulk(createJobs(concurrency));
   let fetched = 0;

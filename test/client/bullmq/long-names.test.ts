@@ -61,7 +61,7 @@ simulate('a flow and a scheduler may have long ids', async (t, { queue, flows, t
   t.is(await queue.count(), 0);
 });
 
-simulate('a queue may have a long name', async (t, { kv }) => {
+simulateLong('a queue may have a long name', async (t, { kv }) => {
   const [backend, options] = [bullmqBackend(kv), { connection: {} }];
   const job = { name: 'job', queueName: LONG };
   await new FlowProducer(options, backend).add({ ...job, children: [job] });

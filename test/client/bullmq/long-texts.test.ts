@@ -53,7 +53,7 @@ simulateLong(
   },
 );
 
-simulate('a job whose progress fills its key still ends', async (t, { queue, take }) => {
+simulateLong('a job whose progress fills its key still ends', async (t, { queue, take }) => {
   const { id } = await queue.add('job', {});
   const job = (await take())!;
   const progress = { text: 'x'.repeat(2 ** 20 - 900) };

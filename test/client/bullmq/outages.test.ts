@@ -1,7 +1,10 @@
 import { ConnectionClosedError, Worker } from 'bullmq';
 import { bullmqBackend } from '../../../client/adapters/bullmq.js';
 import { Store } from '../../../client/adapters/bullmq/store/store.js';
-import { createInstance, simulate, TOKEN } from './instance.js';
+import { longTest } from '../../support/size.js';
+import { createInstance, simulate, simulateWith, TOKEN } from './instance.js';
+
+const simulateLong = simulateWith(longTest);
 
 const OUTAGE_MS = 25_000;
 
@@ -27,7 +30,7 @@ simulate("a handler's calls outlast an outage, in order and once each", async (t
   t.deepEqual((await queue.getJobLogs(id!)).logs, ['first', 'second']);
 });
 
-simulate("a handler's call outlasts an outage after which its job changes", async (t, one, cluster) => {
+simulateLong("a handler's call outlasts an outage after which its job changes", async (t, one, cluster) => {
   const other = await createInstance(cluster.client()).queue.add('job', {});
   const job = (await one.take())!;
   const { transport } = new Store(one.kv as never).internals.namespace.context;
@@ -53,7 +56,7 @@ simulate('the end of a job follows calls that its handler has not awaited', asyn
   await t.notThrowsAsync(Promise.all([job.log('last words'), job.moveToCompleted(1, TOKEN, false)]));
 });
 
-simulate(
+simulateLong(
   'a worker that is closed by force stops waiting for the cluster',
   async (t, { queue, worker, take }, cluster) => {
     await queue.add('job', {});

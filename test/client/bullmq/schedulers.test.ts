@@ -14,7 +14,7 @@ simulate('an upsert leaves the job that waits in a paused queue', async (t, { qu
   t.like(await queue.getJobCounts(), { waiting: 1, delayed: 1 });
 });
 
-simulate('an upsert does not repeat a time whose job was promoted', async (t, { queue, take }) => {
+simulateLong('an upsert does not repeat a time whose job was promoted', async (t, { queue, take }) => {
   const upsert = () => queue.upsertJobScheduler('leap', { pattern: '0 0 29 2 *' });
   await (await upsert()).promote();
   await take();

@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from 'ava';
 import { CompactedError, type KVError } from 'quorumkv-client';
 import { clientOf } from '../helpers.js';
 import { waitFor } from '../../support/wait-for.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { WRITERS } from './clients.js';
 import { readValues, startNamed, startProxy } from './proxy.js';
 
@@ -53,7 +53,7 @@ test('with followReplacement: false, calls fail in place of following', async (t
   t.deepEqual(await readValues(next), {});
 });
 
-test('a client follows the one survivor of its cluster, even if it has never used it', async (t) => {
+longTest('a client follows the one survivor of its cluster, even if it has never used it', async (t) => {
   const { old, next, proxy } = await setUp(t);
   const survivor = await startProxy(t, old.url);
   const status = old.service.clusterStatus();
@@ -87,7 +87,7 @@ test('a watch ends with its cluster, and a mirror loads the new one', async (t) 
   t.deepEqual([...mirror.keys()], ['a', 'b', 'c']);
 });
 
-test('sync waits until a mirror has loaded the new cluster, whose revisions are lower', async (t) => {
+longTest('sync waits until a mirror has loaded the new cluster, whose revisions are lower', async (t) => {
   const { old, next, replace, kv } = await setUp(t);
   for (const key of ['a', 'b', 'c']) await old.service.put(key, '');
   await next.service.put('new', '');
@@ -114,7 +114,7 @@ longTest('locks and leases are lost, and a waiter goes on in the new cluster', a
   t.true((await waiter).isHeld());
 });
 
-test('the release of a lost lock frees its copy in a restored cluster', async (t) => {
+longTest('the release of a lost lock frees its copy in a restored cluster', async (t) => {
   const { old, kv } = await setUp(t);
   const lock = await kv.lock('job', { ttlMs: '1h' });
   old.service.clusterId = () => 'restored';
@@ -135,7 +135,7 @@ longTest('a registration replaces the outdated key of a restored cluster', async
 });
 
 for (const kind of ['update', 'transact'])
-  test(`${kind} does not write into one cluster what it has read in another`, async (t) => {
+  tableTest(`${kind} does not write into one cluster what it has read in another`, async (t) => {
     const { old, next, replace, kv } = await setUp(t);
     t.is(await old.service.put('k', 'old'), await next.service.put('k', 'next'));
     const change = (value = '') => {

@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { kv as runKv } from '../../apps/cli/kv.js';
 import { WAIT_MS, waitFor } from '../../support/wait-for.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { CLIENTS } from './clients.js';
 import { startNamed, startProxy } from './proxy.js';
 
@@ -28,7 +28,7 @@ async function startBesideStranger(t: ExecutionContext) {
 }
 
 for (const [name, connect] of CLIENTS)
-  test(`${name} sends no token to a stranger at an advertised address`, async (t) => {
+  tableTest(`${name} sends no token to a stranger at an advertised address`, async (t) => {
     const { node, received } = await startBesideStranger(t);
     const kv = await connect(t, node.url, { auth: { token: TOKEN } });
     await kv.set('k', 'v');

@@ -75,7 +75,7 @@ longTest('without discovery, a client connects to nothing but its endpoints', as
   t.deepEqual(advertised.paths, []);
 });
 
-test('a client does not leave a cluster that still answers for an endpoint of another', async (t) => {
+longTest('a client does not leave a cluster that still answers for an endpoint of another', async (t) => {
   const [own, other] = [await startNamed(t, 'own'), await startNamed(t, 'other')];
   const reused = await startProxy(t, own.url);
   const kv = clientOf(t, [reused.url, own.url]);

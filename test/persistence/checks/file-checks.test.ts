@@ -21,7 +21,7 @@ import { BlobFiles } from '../../../persistence/state/blobs/blob-files.js';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
 import { onEachEngine } from '../engines.js';
-import { tableTest } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 
 const MEMBERS = configuration('c', [
   { id: 'n1', incarnation: 'i', raft: 'a:1', rpc: 'a:1', http: 'a:1', voter: true },
@@ -64,7 +64,7 @@ async function findLossesDuring(checks: FileChecks, work: () => Promise<void>): 
   return losses;
 }
 
-test('a log that begins and deletes files has lost none', async (t) => {
+longTest('a log that begins and deletes files has lost none', async (t) => {
   const { checks, store, append } = await openLog(t, 4096);
   const losses = await findLossesDuring(checks, async () => {
     for (let index = 1; index <= 60; index += 1) {
@@ -171,7 +171,7 @@ onEachEngine((engine) => {
     t.deepEqual(await checks.findLosses('sample'), [{ part: 'state', file, how: 'truncated' }]);
   });
 
-  tableTest(`${engine.name}: a state loses no file by flushes, compactions and restores`, async (t) => {
+  longTest(`${engine.name}: a state loses no file by flushes, compactions and restores`, async (t) => {
     const [directory, checks] = [await createDirectory(t), new FileChecks()];
     const blobs = { isEnabled: () => true };
     const state = await openDiskStateStore({

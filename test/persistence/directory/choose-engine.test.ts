@@ -102,7 +102,7 @@ test('a directory keeps its engine as long as that loads', (t) =>
     await closed(again);
   }));
 
-test('if its engine does not load, a new state starts beside the old one, with the same log', (t) =>
+longTest('if its engine does not load, a new state starts beside the old one, with the same log', (t) =>
   inTemporaryDirectory(async (dataDir) => {
     await withOneRow(dataDir, 'rocksdb');
     const changed = await opened(dataDir, 'auto', WITHOUT_ROCKSDB);
@@ -137,7 +137,8 @@ test('if its engine does not load, a new state starts beside the old one, with t
     t.is(settled.engineWarning, undefined);
     t.is(settled.formerState, undefined);
     await closed(settled);
-  }));
+  }),
+);
 
 test('if no engine loads, a directory is refused with the remedy before anything changes', (t) =>
   inTemporaryDirectory(async (dataDir) => {

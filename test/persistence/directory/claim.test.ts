@@ -7,12 +7,12 @@ import { claimDirectory } from '../../../persistence/directory/claim.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
-import { tableTest } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 
 const HOLDER = path.join(import.meta.dirname, 'claim-holder.js');
 
 onEachEngine((engine) => {
-  tableTest(`${engine.name}: a claim lasts as long as its process, even if the files are removed`, (t) =>
+  longTest(`${engine.name}: a claim lasts as long as its process, even if the files are removed`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       const holder = fork(HOLDER, [dataDir, engine.name]);
       const dead = once(holder, 'exit');

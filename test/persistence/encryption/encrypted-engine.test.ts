@@ -91,7 +91,7 @@ test('a page that was changed, swapped, removed or rolled back is detected at th
   await t.throwsAsync(openOn(other, ''), { message: /can't be decrypted/ });
 });
 
-test('outdated pages are removed, except those that open views need', async (t) => {
+longTest('outdated pages are removed, except those that open views need', async (t) => {
   const disk: Disk = new Map();
   const database = await open(disk);
   const value = (round: number): string => `${round}`.padEnd(10_000);
@@ -268,7 +268,7 @@ longTest(
   },
 );
 
-test('a page that has been cleaned away leaves the cache', async (t) => {
+longTest('a page that has been cleaned away leaves the cache', async (t) => {
   const decrypted: WeakRef<Buffer>[] = [];
   const recording: Aead = {
     ...aead,

@@ -6,18 +6,19 @@ import { engineContract } from '../../support/contracts/engine.js';
 import { tombstoneContract } from '../../support/contracts/tombstones.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 onEachEngine((engine) => {
   engineContract(test, { engine, inTemporaryDirectory });
   engineContract(test, { engine, inTemporaryDirectory, key: 'b1'.repeat(32) });
   tombstoneContract(test, { engine, inTemporaryDirectory });
-  test(`${engine.name} is loaded by its name`, async (t) => {
+  tableTest(`${engine.name} is loaded by its name`, async (t) => {
     t.is(await loadEngine(engine.name), engine);
     t.is(await probe(engine.name), undefined);
   });
 });
 
-test('a package is tested in a separate process', (t) =>
+longTest('a package is tested in a separate process', (t) =>
   inTemporaryDirectory(async (directory) => {
     const cases: [string, RegExp][] = [
       ['process.abort()', /crashes the process with SIGABRT/],
@@ -33,4 +34,5 @@ test('a package is tested in a separate process', (t) =>
       t.regex((await probe(file)) ?? 'it loads', fault);
     }
     t.is(await probe('no-such-package'), 'it is not installed');
-  }));
+  }),
+);

@@ -223,7 +223,7 @@ longTest('an old version of a file is harmless, or refused', async (t) => {
   }
 });
 
-test('records of another file or node are refused', async (t) => {
+longTest('records of another file or node are refused', async (t) => {
   const whole = await wholeLog();
   const other = await wholeLog('node2');
   for (const [name, bytes] of whole.files) {

@@ -9,6 +9,7 @@ import type { LogStore } from '../../../persistence/log-store.js';
 import { ALL, entriesOf, hardState } from '../../support/contracts/log-store.js';
 import { baseAt } from '../../support/contracts/log-model.js';
 import { inTemporaryDirectory } from '../directories.js';
+import { longTest } from '../../support/size.js';
 import { simulatedDisk } from './simulated-disk.js';
 
 /** Appends, reads and compacts concurrently, for as long as the store calls back. */
@@ -26,7 +27,7 @@ function use(store: LogStore, completed: (last: number) => void): void {
   append(0);
 }
 
-test('a failure of any operation is reported once, and no callback follows', async (t) => {
+longTest('a failure of any operation is reported once, and no callback follows', async (t) => {
   const faults = new Set<string>();
   for (let operations = 0; operations < 60; operations += 1) {
     const disk = simulatedDisk();

@@ -3,7 +3,7 @@
 import { openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
 import { ALL, appended, entry, hardState, reset } from '../../support/contracts/log-store.js';
-import { tableTest } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 import { prng } from '../../raft/tools.js';
 import { unexpected } from '../directories.js';
 import type { Ending } from './simulated-disk.js';
@@ -47,7 +47,7 @@ async function foundAfter({ entries, lastBytes, operations, ending }: Run): Prom
 }
 
 for (const ending of ['kill', 'power cut'] as const)
-  tableTest(`a reset that fills its file survives a ${ending} while the next file is started`, async (t) => {
+  longTest(`a reset that fills its file survives a ${ending} while the next file is started`, async (t) => {
     for (const entries of [8, 9, 10])
       for (let lastBytes = 0; lastBytes < 600; lastBytes += 60)
         for (let operations = 3; operations < 8; operations += 1) {

@@ -13,6 +13,7 @@ import { endsBefore } from '../../../persistence/watermark.js';
 import type { Position } from '../../../raft/entry.js';
 import { ORIGIN } from '../../../raft/entry.js';
 import { entriesOf, hardState, logStoreContract } from '../../support/contracts/log-store.js';
+import { longTest } from '../../support/size.js';
 
 interface Machine {
   readonly log: MemoryLogDisk;
@@ -54,68 +55,72 @@ const append = fc.record({
   vote: fc.constantFrom(undefined, 'n1', 'n2'),
 });
 
-test('after a crash at any point, the log counts as complete, and completed votes are in both files', (t) => {
-  fc.assert(
-    fc.property(
-      fc.array(append, { minLength: 1, maxLength: 12 }),
-      fc.nat(200),
-      fc.infiniteStream(fc.boolean()),
-      (appends, crashAt, lags) => {
-        const queue: (() => void)[] = [];
-        const lagging: (() => void)[] = [];
-        const machine: Machine = {
-          log: memoryLogDisk(),
-          mark: memoryWatermarkDisk(),
-          defer: (task) => void queue.push(task),
-          lag: (task) => void lagging.push(task),
-        };
-        const { store } = open(machine);
-        let done = { term: 0, vote: undefined as string | undefined };
-        /** The append that is under way, or was the last. */
-        let begun = done;
-        let endDone: Position = ORIGIN;
-        let next = 0;
-        const go = (): void => {
-          const each = appends[next];
-          next += 1;
-          if (each === undefined) return;
-          const before = machine.log.hardState;
-          const grown = (before?.term ?? 1) + each.termGrowth;
-          const vote = grown === before?.term ? (before.vote ?? each.vote) : each.vote;
-          const last = machine.log.entries.length;
-          const first = Math.max(1, last + 1 - each.back);
-          const floor = machine.log.entries[first - 2]?.term ?? 1;
-          const entries = entriesOf(first, first + each.count - 1, each.oldTerm ? floor : grown);
-          begun = { term: grown, vote };
-          store.append({ entries, hardState: hardState(grown, vote) }, () => {
-            done = { term: grown, vote };
-            endDone = lastPositionOf(open(machine).recovered);
-            go();
-          });
-        };
-        go();
-        for (let step = 0; step < crashAt; step += 1) {
-          const task = queue.shift();
-          if (task === undefined) break;
-          task();
-          if (lags.next().value) lagging.shift()?.();
-        }
-        // The crash: queued tasks are lost, and both disks stay as they are.
-        const after = open({ ...machine, defer: setImmediate, lag: setImmediate });
-        // A false alarm is only allowed while an append that shortens the log is in flight.
-        if (!endsBefore(lastPositionOf(after.recovered), endDone)) {
-          t.deepEqual(checkLog(after.recovered, after.mark), { kind: 'intact' });
-        }
-        t.true((machine.mark.mark?.term ?? 0) >= done.term);
-        // A vote may be written but not reported yet, in a term without an earlier vote.
-        const { mark } = machine.mark;
-        const isUnreported = done.vote === undefined && begun.term === done.term && mark?.vote === begun.vote;
-        if (mark?.term === done.term && !isUnreported) t.is(mark.vote, done.vote);
-      },
-    ),
-    { numRuns: 500 },
-  );
-});
+longTest(
+  'after a crash at any point, the log counts as complete, and completed votes are in both files',
+  (t) => {
+    fc.assert(
+      fc.property(
+        fc.array(append, { minLength: 1, maxLength: 12 }),
+        fc.nat(200),
+        fc.infiniteStream(fc.boolean()),
+        (appends, crashAt, lags) => {
+          const queue: (() => void)[] = [];
+          const lagging: (() => void)[] = [];
+          const machine: Machine = {
+            log: memoryLogDisk(),
+            mark: memoryWatermarkDisk(),
+            defer: (task) => void queue.push(task),
+            lag: (task) => void lagging.push(task),
+          };
+          const { store } = open(machine);
+          let done = { term: 0, vote: undefined as string | undefined };
+          /** The append that is under way, or was the last. */
+          let begun = done;
+          let endDone: Position = ORIGIN;
+          let next = 0;
+          const go = (): void => {
+            const each = appends[next];
+            next += 1;
+            if (each === undefined) return;
+            const before = machine.log.hardState;
+            const grown = (before?.term ?? 1) + each.termGrowth;
+            const vote = grown === before?.term ? (before.vote ?? each.vote) : each.vote;
+            const last = machine.log.entries.length;
+            const first = Math.max(1, last + 1 - each.back);
+            const floor = machine.log.entries[first - 2]?.term ?? 1;
+            const entries = entriesOf(first, first + each.count - 1, each.oldTerm ? floor : grown);
+            begun = { term: grown, vote };
+            store.append({ entries, hardState: hardState(grown, vote) }, () => {
+              done = { term: grown, vote };
+              endDone = lastPositionOf(open(machine).recovered);
+              go();
+            });
+          };
+          go();
+          for (let step = 0; step < crashAt; step += 1) {
+            const task = queue.shift();
+            if (task === undefined) break;
+            task();
+            if (lags.next().value) lagging.shift()?.();
+          }
+          // The crash: queued tasks are lost, and both disks stay as they are.
+          const after = open({ ...machine, defer: setImmediate, lag: setImmediate });
+          // A false alarm is only allowed while an append that shortens the log is in flight.
+          if (!endsBefore(lastPositionOf(after.recovered), endDone)) {
+            t.deepEqual(checkLog(after.recovered, after.mark), { kind: 'intact' });
+          }
+          t.true((machine.mark.mark?.term ?? 0) >= done.term);
+          // A vote may be written but not reported yet, in a term without an earlier vote.
+          const { mark } = machine.mark;
+          const isUnreported =
+            done.vote === undefined && begun.term === done.term && mark?.vote === begun.vote;
+          if (mark?.term === done.term && !isUnreported) t.is(mark.vote, done.vote);
+        },
+      ),
+      { numRuns: 500 },
+    );
+  },
+);
 
 test('the first append writes the vote to log or watermark, whichever lacks it', async (t) => {
   const defer = (task: () => void): void => void setImmediate(task);

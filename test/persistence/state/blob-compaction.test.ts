@@ -83,7 +83,7 @@ for (const isRestarted of [false, true])
     },
   );
 
-test('a compaction brings back no blob that is deleted meanwhile', async (t) => {
+longTest('a compaction brings back no blob that is deleted meanwhile', async (t) => {
   const { database, compact } = await openWithGarbage(t);
   const compacting = compact();
   const deleted = KEYS.filter((_, at) => at % BLOBS_PER_FILE === 0);

@@ -30,7 +30,7 @@ import { bySize } from '../../support/size.js';
 const blobs: BlobOptions = { isValue: isRowKey, isEnabled: () => true, bytesMin: 0, sparseFilesMax: 0 };
 
 const contract: StateContract = {
-  runs: bySize({ short: 4, long: 25 }),
+  runs: bySize({ short: 2, long: 25 }),
   harness: async () => {
     const { path: directory, remove } = await temporaryDirectory();
     return {

@@ -9,6 +9,7 @@ import { finished, restoreOf, restoredRows } from '../../support/contracts/state
 import { appliedAt, batchOf, scanOf, written } from '../../support/contracts/state-store.js';
 import { anyEngine as engine } from '../engines.js';
 import { inTemporaryDirectory, unexpected } from '../directories.js';
+import { longTest } from '../../support/size.js';
 
 async function contentOf(directory: string): Promise<string[]> {
   const store = await openDiskStateStore({ engine, directory, fatal: unexpected });
@@ -44,7 +45,7 @@ async function oldAndNew(root: string): Promise<{ old: string; replaced: string 
 const OLD = ['a=old', 'b=old'];
 const NEW = ['a=new', 'c=new'];
 
-test('a crash during a restore leaves the old content before the rename, and the new one after it', (t) =>
+longTest('a crash during a restore leaves the old content before the rename, and the new one after it', (t) =>
   inTemporaryDirectory(async (root) => {
     const { old, replaced } = await oldAndNew(root);
     // Closing waited for the removal of the old content.
@@ -90,7 +91,8 @@ test('a crash during a restore leaves the old content before the rename, and the
       t.deepEqual(await contentOf(crashed), content, moment);
       await rm(crashed, { recursive: true, maxRetries: 20, retryDelay: 10 });
     }
-  }));
+  }),
+);
 
 test('a directory with other content is refused, and not changed', (t) =>
   inTemporaryDirectory(async (root) => {

@@ -20,51 +20,55 @@ import { temporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
 import { closed, openOn } from '../test-data.js';
 import { onLinux } from '../../support/needs.js';
+import { tableTest } from '../../support/size.js';
 
 onEachEngine((engine) => {
-  test(`${engine.name}: a damaged row ends the store, and the next start begins without it`, async (t) => {
-    const { path: dataDir, remove } = await temporaryDirectory();
-    t.teardown(remove);
-    const first = await openOn(dataDir, engine.name);
-    const puts = ['a', 'b'].map((key): [string, Buffer] => [key, Buffer.from(`${key}1`)]);
-    await written(first.state, { applied: appliedAt(1), puts, deletes: [] });
-    await closed(first);
-    const directory = path.join(dataDir, 'state', '000001');
-    const raw = await engine.open({
-      directory,
-      compression: true,
-      cacheBytes: 1 << 20,
-      writeBufferBytes: 1 << 20,
-    });
-    await raw.batch([{ type: 'put', key: rowKey('a'), value: Buffer.from('no record') }]);
-    await raw.close();
+  tableTest(
+    `${engine.name}: a damaged row ends the store, and the next start begins without it`,
+    async (t) => {
+      const { path: dataDir, remove } = await temporaryDirectory();
+      t.teardown(remove);
+      const first = await openOn(dataDir, engine.name);
+      const puts = ['a', 'b'].map((key): [string, Buffer] => [key, Buffer.from(`${key}1`)]);
+      await written(first.state, { applied: appliedAt(1), puts, deletes: [] });
+      await closed(first);
+      const directory = path.join(dataDir, 'state', '000001');
+      const raw = await engine.open({
+        directory,
+        compression: true,
+        cacheBytes: 1 << 20,
+        writeBufferBytes: 1 << 20,
+      });
+      await raw.batch([{ type: 'put', key: rowKey('a'), value: Buffer.from('no record') }]);
+      await raw.close();
 
-    const errors: StorageError[] = [];
-    let report: () => void = () => undefined;
-    const failed = new Promise<void>((resolve) => (report = resolve));
-    const second = await openOn(dataDir, engine.name, (error) => {
-      errors.push(error);
-      report();
-    });
-    t.is(second.stateDamage, undefined);
-    t.deepEqual((await valuesOf(second.state, ['b'])).map(String), ['b1']);
-    second.state.getMany(['a'], () => t.fail('a damaged row was given out'));
-    await failed;
-    t.like(errors[0], { fault: 'recoverable', part: 'state' });
-    await closed(second);
-    t.true(existsSync(path.join(dataDir, 'state.unusable')));
+      const errors: StorageError[] = [];
+      let report: () => void = () => undefined;
+      const failed = new Promise<void>((resolve) => (report = resolve));
+      const second = await openOn(dataDir, engine.name, (error) => {
+        errors.push(error);
+        report();
+      });
+      t.is(second.stateDamage, undefined);
+      t.deepEqual((await valuesOf(second.state, ['b'])).map(String), ['b1']);
+      second.state.getMany(['a'], () => t.fail('a damaged row was given out'));
+      await failed;
+      t.like(errors[0], { fault: 'recoverable', part: 'state' });
+      await closed(second);
+      t.true(existsSync(path.join(dataDir, 'state.unusable')));
 
-    const third = await openOn(dataDir, engine.name);
-    t.regex(third.stateDamage ?? '', /the row 61/);
-    t.is(third.state.recovered.index, 0);
-    t.true(existsSync(path.join(dataDir, 'state.damaged', '000001')));
-    await closed(third);
-    await removeFormerStates(dataDir, 'state');
-    const fourth = await openOn(dataDir, engine.name);
-    t.is(fourth.stateDamage, undefined);
-    t.false(existsSync(path.join(dataDir, 'state.damaged')));
-    await closed(fourth);
-  });
+      const third = await openOn(dataDir, engine.name);
+      t.regex(third.stateDamage ?? '', /the row 61/);
+      t.is(third.state.recovered.index, 0);
+      t.true(existsSync(path.join(dataDir, 'state.damaged', '000001')));
+      await closed(third);
+      await removeFormerStates(dataDir, 'state');
+      const fourth = await openOn(dataDir, engine.name);
+      t.is(fourth.stateDamage, undefined);
+      t.false(existsSync(path.join(dataDir, 'state.damaged')));
+      await closed(fourth);
+    },
+  );
 });
 
 test('with a damaged marker the state is rebuilt, from the snapshots', async (t) => {

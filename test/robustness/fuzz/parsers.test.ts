@@ -1,5 +1,7 @@
-import test from 'ava';
+import { tableTest } from '../../support/size.js';
 import { PARSER_NAMES, fuzzParser } from './parsers.js';
 
 for (const name of PARSER_NAMES)
-  test(`damaged input to ${name}`, (t) => t.notThrowsAsync(fuzzParser(name, 300, 1)));
+  tableTest(`damaged input to ${name}`, async (t) => {
+    await t.notThrowsAsync(fuzzParser(name, 300, 1));
+  });

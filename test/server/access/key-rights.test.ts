@@ -6,6 +6,7 @@ import type { AccessRule } from '../../../api/types.js';
 import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
 import { rangeOfPrefix } from '../../../state-machine/kv/key-order.js';
 import { KeyRights, intersection } from '../../../server/access/key-rights.js';
+import { longTest } from '../../support/size.js';
 
 /** Short, so that prefixes overlap; with characters at the boundaries of UTF-16 and UTF-8. */
 const text = fc
@@ -35,7 +36,7 @@ test('the longest prefix decides, and for the same prefix the strictest rule', (
   );
 });
 
-test('rules for ranges add their rights to all others, except to a deny', (t) => {
+longTest('rules for ranges add their rights to all others, except to a deny', (t) => {
   const keys = fc.oneof(range, fc.record({ key: text }));
   const ranges = fc.array(fc.tuple(keys, fc.constantFrom('read', 'write')), { maxLength: 4 });
   fc.assert(

@@ -98,7 +98,7 @@ for (const change of ['a deletion', 'the start of authentication'] as const) {
   });
 }
 
-test(`a pipeline keeps its order, and loses only what its client has lost`, async (t) => {
+longTest(`a pipeline keeps its order, and loses only what its client has lost`, async (t) => {
   const parts = await start();
   const { tokens, run, allow, valueOf } = parts;
   await allow('alice', 'a/');
@@ -141,7 +141,7 @@ longTest('of the keep-alives that share an entry, only those of a deleted user f
   t.deepEqual(codes, ['done', 'unauthenticated not-applied', 'done']);
 });
 
-test('a follower that lags refuses neither a new user nor a new right', async (t) => {
+longTest('a follower that lags refuses neither a new user nor a new right', async (t) => {
   const { follower, admin, root, tokens, run, as, allow, addUser } = await start();
   const token = await addUser('carol');
   t.false(follower.users.users.get('carol')?.record.tokens.length === 1);
@@ -155,7 +155,7 @@ test('a follower that lags refuses neither a new user nor a new right', async (t
   t.is(await run(codeOf(as(undefined, (service) => service.update(set('e/k'))))), 'done');
 });
 
-test('a node that is cut off sends a client that it does not know to another one', async (t) => {
+longTest('a node that is cut off sends a client that it does not know to another one', async (t) => {
   const { cluster, follower, tokens, run, as, addUser } = await start();
   cluster.partition(cluster.nodes.filter((node) => node !== follower));
   const read = (token?: string) => run(codeOf(as(token, (service) => service.read(['a/k'], 'stale'))));
@@ -164,21 +164,24 @@ test('a node that is cut off sends a client that it does not know to another one
   t.is(await read(tokens.alice), 'done');
 });
 
-test('callers without credentials share one call to the leader, and only so many wait for it', async (t) => {
-  const { leader, run, as } = await start();
-  let rounds = 0;
-  const readIndex = leader.node.readIndex.bind(leader.node);
-  leader.node.readIndex = (lease) => {
-    rounds += 1;
-    return readIndex(lease);
-  };
-  const refuse = () => codeOf(as(undefined, (service) => service.read([], 'stale')));
-  const waiting = Array.from({ length: REFUSED_WAITING_MAX }, refuse);
-  // The clock stands still, so this one has not waited.
-  t.is(await refuse(), 'unauthenticated not-applied');
-  t.deepEqual([...new Set(await run(Promise.all(waiting)))], ['unauthenticated not-applied']);
-  t.is(rounds, 1);
-});
+longTest(
+  'callers without credentials share one call to the leader, and only so many wait for it',
+  async (t) => {
+    const { leader, run, as } = await start();
+    let rounds = 0;
+    const readIndex = leader.node.readIndex.bind(leader.node);
+    leader.node.readIndex = (lease) => {
+      rounds += 1;
+      return readIndex(lease);
+    };
+    const refuse = () => codeOf(as(undefined, (service) => service.read([], 'stale')));
+    const waiting = Array.from({ length: REFUSED_WAITING_MAX }, refuse);
+    // The clock stands still, so this one has not waited.
+    t.is(await refuse(), 'unauthenticated not-applied');
+    t.deepEqual([...new Set(await run(Promise.all(waiting)))], ['unauthenticated not-applied']);
+    t.is(rounds, 1);
+  },
+);
 
 longTest('writes go on while a script changes rights without a pause', async (t) => {
   const { stateDelaysMs, admin, root, tokens, run, as, follower } = await start();

@@ -3,8 +3,9 @@
 import test from 'ava';
 import { startMemoryNode } from '../memory-node.js';
 import { startNode, userAdmin } from '../http/harness.js';
+import { longTest } from '../../support/size.js';
 
-test('a record that nodes could not read is refused, and the old one is kept', async (t) => {
+longTest('a record that nodes could not read is refused, and the old one is kept', async (t) => {
   const service = await startMemoryNode();
   const admin = userAdmin(service);
   const requester = { service, by: {} };

@@ -54,7 +54,7 @@ longTest(
   },
 );
 
-test('a call with a short time limit that begins during a pause waits for its end', async (t) => {
+longTest('a call with a short time limit that begins during a pause waits for its end', async (t) => {
   const { clientOf, clock, run } = await start(t, LIMITED);
   const kv = clientOf('ann', { timeoutMs: 100 });
   addNetwork(kv);
@@ -64,7 +64,7 @@ test('a call with a short time limit that begins during a pause waits for its en
   await t.notThrowsAsync(run(Promise.all([refused, kv.set('b', 'v')])));
 });
 
-test('a call with a short time limit is not held up by an earlier one that has more time', async (t) => {
+longTest('a call with a short time limit is not held up by an earlier one that has more time', async (t) => {
   const { clientOf, clock, run } = await start(t, LIMITED);
   const kv = clientOf('ann', { timeoutMs: 100 });
   addNetwork(kv);

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { waitFor } from '../../support/wait-for.js';
 import { rawConnection, startNode } from '../http/harness.js';
+import { longTest } from '../../support/size.js';
 
 /** Its transactions take steps until the test lets them end. */
 async function startEndlessScan(t: ExecutionContext) {
@@ -34,7 +35,7 @@ async function startEndlessScan(t: ExecutionContext) {
   return { connection, scan };
 }
 
-test('a scan ends when its client closes the connection', async (t) => {
+longTest('a scan ends when its client closes the connection', async (t) => {
   const { connection, scan } = await startEndlessScan(t);
   connection.socket.destroy();
   await t.notThrowsAsync(waitFor('its end', () => scan.state === 'ended'));

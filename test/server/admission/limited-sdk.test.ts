@@ -95,21 +95,24 @@ for (const [waitMs, outcome] of [
   });
 
 for (const [name, refusal] of Object.entries({ limit: limited(), election: problem(503, 'no-leader') }))
-  test(`a write whose repetition meets the ${name} until a short session has expired is applied once`, async (t) => {
-    const { clientOf, clock, run } = await start(t, { sessionTtlMs: 2000, sweeping: true });
-    const kv = clientOf('ann', { timeoutMs: 100_000, retry: { attemptsMax: 1000 } });
-    await run(kv.set('n', '0'));
-    const endMs = clock.nowMs() + 5000;
-    let isApplied = false;
-    intercept(kv, async (request, send) => {
-      if (clock.nowMs() >= endMs) return send(request);
-      if (!isApplied) await send(request);
-      isApplied = true;
-      return refusal;
-    });
-    t.like(await run(t.throwsAsync(kv.increment('n'))), { code: 'session-expired', outcome: 'unknown' });
-    t.is(await run(kv.get('n')), '1');
-  });
+  tableTest(
+    `a write whose repetition meets the ${name} until a short session has expired is applied once`,
+    async (t) => {
+      const { clientOf, clock, run } = await start(t, { sessionTtlMs: 2000, sweeping: true });
+      const kv = clientOf('ann', { timeoutMs: 100_000, retry: { attemptsMax: 1000 } });
+      await run(kv.set('n', '0'));
+      const endMs = clock.nowMs() + 5000;
+      let isApplied = false;
+      intercept(kv, async (request, send) => {
+        if (clock.nowMs() >= endMs) return send(request);
+        if (!isApplied) await send(request);
+        isApplied = true;
+        return refusal;
+      });
+      t.like(await run(t.throwsAsync(kv.increment('n'))), { code: 'session-expired', outcome: 'unknown' });
+      t.is(await run(kv.get('n')), '1');
+    },
+  );
 
 test('a write that could not connect until a short session has expired is sent in a new one', async (t) => {
   const { clientOf, clock, run } = await start(t, { sessionTtlMs: 2000, sweeping: true });
@@ -138,26 +141,29 @@ longTest('a limited burst with repeated keys outlasts a second without connectio
 });
 
 for (const autoPipeline of thinOut([true, false], 2))
-  test(`a limited client asks rarely, and with its oldest calls, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
-    const { clientOf, clock, run } = await start(t);
-    const kv = clientOf('ann', { autoPipeline });
-    await run(kv.set('session', 'is open'));
-    let requests = 0;
-    let isLimited = true;
-    intercept(kv, async (request, send) => ((requests += 1), isLimited ? limited('480') : send(request)));
-    const order: number[] = [];
-    const writes = times(1500, (at) => kv.set(`k${at}`, 'v').then(() => order.push(at)));
-    await clock.run(5500);
-    requests = 0;
-    await clock.run(10_000);
-    t.is(requests, autoPipeline ? 10 : 160);
-    isLimited = false;
-    await clock.run(1500);
-    t.true(order.length >= 16 && order.slice(0, 16).every((at) => at < 16), 'the removed limit is noticed');
-    await run(writes);
-  });
+  longTest(
+    `a limited client asks rarely, and with its oldest calls, ${autoPipeline ? 'with' : 'without'} pipelines`,
+    async (t) => {
+      const { clientOf, clock, run } = await start(t);
+      const kv = clientOf('ann', { autoPipeline });
+      await run(kv.set('session', 'is open'));
+      let requests = 0;
+      let isLimited = true;
+      intercept(kv, async (request, send) => ((requests += 1), isLimited ? limited('480') : send(request)));
+      const order: number[] = [];
+      const writes = times(1500, (at) => kv.set(`k${at}`, 'v').then(() => order.push(at)));
+      await clock.run(5500);
+      requests = 0;
+      await clock.run(10_000);
+      t.is(requests, autoPipeline ? 10 : 160);
+      isLimited = false;
+      await clock.run(1500);
+      t.true(order.length >= 16 && order.slice(0, 16).every((at) => at < 16), 'the removed limit is noticed');
+      await run(writes);
+    },
+  );
 
-test('a client notices at once that its limit is removed', async (t) => {
+longTest('a client notices at once that its limit is removed', async (t) => {
   const { clientOf, clock, time, run } = await start(t);
   const [root, kv] = [clientOf('root'), clientOf('ann')];
   await run(root.auth.setUser('ann', { operationsPerSecond: 1 }));
@@ -179,27 +185,30 @@ const OBSTACLES: Readonly<Record<string, (kv: KVClient) => Promise<unknown>>> = 
 
 for (const autoPipeline of [true, false])
   for (const [name, obstruct] of thinOut(Object.entries(OBSTACLES), 3))
-    test(`a limited client that ${name} keeps and gives back its lock and lease, ${autoPipeline ? 'with' : 'without'} pipelines`, async (t) => {
-      const { clientOf, clock, time, run } = await start(t, { sweeping: true });
-      const kv = clientOf('ann', { autoPipeline, timeoutMs: 100_000 });
-      const [lock, lease] = [await run(kv.lock('lock')), await run(kv.lease())];
-      await run(clientOf('root').auth.setUser('ann', { operationsPerSecond: 10 }));
-      await run(overdraw(kv));
-      const obstacle = obstruct(kv);
-      obstacle.catch(ignore);
-      await clock.run(20_000);
-      t.deepEqual([lock.isHeld(), lease.isAlive()], [true, true]);
-      const released = lock.release();
-      // A release waits for the writes that were made under the lock, and for nothing else.
-      if (obstruct === fillWindow) await run(obstacle);
-      t.true((await time(async () => t.true(await released))) < 0.5);
-    });
+    longTest(
+      `a limited client that ${name} keeps and gives back its lock and lease, ${autoPipeline ? 'with' : 'without'} pipelines`,
+      async (t) => {
+        const { clientOf, clock, time, run } = await start(t, { sweeping: true });
+        const kv = clientOf('ann', { autoPipeline, timeoutMs: 100_000 });
+        const [lock, lease] = [await run(kv.lock('lock')), await run(kv.lease())];
+        await run(clientOf('root').auth.setUser('ann', { operationsPerSecond: 10 }));
+        await run(overdraw(kv));
+        const obstacle = obstruct(kv);
+        obstacle.catch(ignore);
+        await clock.run(20_000);
+        t.deepEqual([lock.isHeld(), lease.isAlive()], [true, true]);
+        const released = lock.release();
+        // A release waits for the writes that were made under the lock, and for nothing else.
+        if (obstruct === fillWindow) await run(obstacle);
+        t.true((await time(async () => t.true(await released))) < 0.5);
+      },
+    );
 
 /** The SDK orders these with every key that the range may hold, and so with those of a queue. */
 const RANGES = { 'every key': { prefix: '' }, 'other keys': { start: 'a', end: 'c' } };
 
 for (const [name, range] of Object.entries(RANGES))
-  test(`a worker keeps and completes its job while a limit holds back a read of ${name}`, async (t) => {
+  longTest(`a worker keeps and completes its job while a limit holds back a read of ${name}`, async (t) => {
     const { clientOf, clock, run } = await start(t, { sweeping: true });
     const [root, kv] = [clientOf('root'), clientOf('ann')];
     await run(kv.queue('q').enqueue('job'));
@@ -365,7 +374,7 @@ for (const heldMs of [2000, 6000])
   });
 
 for (const options of [{}, { ttlMs: 500 }, { waitMs: 20_000 }])
-  test(`a free lock with ${JSON.stringify(options)} is got under a limit, and lasts`, async (t) => {
+  tableTest(`a free lock with ${JSON.stringify(options)} is got under a limit, and lasts`, async (t) => {
     const { clientOf, clock, run } = await start(t, TEN_OPERATIONS);
     const kv = clientOf('ann');
     await run(overdraw(kv));
@@ -384,7 +393,7 @@ longTest('the wait for a held lock ends once the limit has passed', async (t) =>
   t.true(seconds > 55 && seconds < 65, `${seconds} s`);
 });
 
-test('a limited holder keeps its lock after it has missed the answer to a renewal', async (t) => {
+longTest('a limited holder keeps its lock after it has missed the answer to a renewal', async (t) => {
   const { clientOf, clock, run } = await start(t, TEN_OPERATIONS);
   const kv = clientOf('ann', { retry: { attemptsMax: 1 } });
   const lock = await run(kv.lock('lock'));

@@ -141,20 +141,23 @@ test('new keys that look like locks are no renewals, and are held to the limit',
   t.deepEqual(failures, Array<string>(79).fill('rate-limited'));
 });
 
-test('calls that only look like renewals or results have an allowance, and are then held to the limit', async (t) => {
-  const { connect, run } = await start(t, { limits: { operationsPerSecond: 10, bytesPerSecond: 100_000 } });
-  const send = async (user: string, ops: Parameters<ClientService['pipeline']>[0]) =>
-    failuresOf(await run(connect(user).request().pipeline(ops, 'linearizable'))).filter(
-      (code) => code === 'rate-limited',
-    ).length;
-  const renewals = Array.from({ length: 500 }, (_, at) => renewal(`k${at}`, 1));
-  t.deepEqual([await send('ann', renewals), await send('ann', renewals)], [0, 0]);
-  t.is(await send('ann', renewals), 479);
+longTest(
+  'calls that only look like renewals or results have an allowance, and are then held to the limit',
+  async (t) => {
+    const { connect, run } = await start(t, { limits: { operationsPerSecond: 10, bytesPerSecond: 100_000 } });
+    const send = async (user: string, ops: Parameters<ClientService['pipeline']>[0]) =>
+      failuresOf(await run(connect(user).request().pipeline(ops, 'linearizable'))).filter(
+        (code) => code === 'rate-limited',
+      ).length;
+    const renewals = Array.from({ length: 500 }, (_, at) => renewal(`k${at}`, 1));
+    t.deepEqual([await send('ann', renewals), await send('ann', renewals)], [0, 0]);
+    t.is(await send('ann', renewals), 479);
 
-  const job = { action: 'complete', id: 'j', claim: 1, result: Buffer.alloc(500_000) } as const;
-  const results = Array.from({ length: 15 }, () => ({ op: 'settle', key: 'q', jobs: [job] }) as const);
-  t.deepEqual([await send('bob', results), await send('bob', results)], [0, 14]);
-});
+    const job = { action: 'complete', id: 'j', claim: 1, result: Buffer.alloc(500_000) } as const;
+    const results = Array.from({ length: 15 }, () => ({ op: 'settle', key: 'q', jobs: [job] }) as const);
+    t.deepEqual([await send('bob', results), await send('bob', results)], [0, 14]);
+  },
+);
 
 longTest('keep-alives and sessions are no way around a limit', async (t) => {
   const { connect, run } = await start(t, { limits: { operationsPerSecond: 1 } });

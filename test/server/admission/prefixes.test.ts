@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import { type Target, findPrefix } from '../../../server/admission/target.js';
+import { longTest } from '../../support/size.js';
 import { set, sets, startSharedCluster } from './shared-cluster.js';
 
 test("a prefix has only leading segments, never a key's last one", (t) => {
@@ -50,7 +51,7 @@ test('a quiet node counts each operation of a pipeline, and a listing, toward it
   t.like(prefixes.report(1), [{ prefix: 'many/', operationsPerSecond: 2.2, bytesPerSecond: 1778 }]);
 });
 
-test('a busy node estimates the rates from a bounded sample', async (t) => {
+longTest('a busy node estimates the rates from a bounded sample', async (t) => {
   const { leader, clock } = await startSharedCluster([]);
   const { prefixes } = leader.service.admission();
   const targets = Array.from({ length: 1000 }, (_, at) => ({

@@ -1,6 +1,5 @@
 /** A read is charged for the rows that it reads, and a long one takes turns. */
 
-import test from 'ava';
 import type { ClientService } from '../../../server/service/service.js';
 import { longTest, thinOut } from '../../support/size.js';
 import { sets, startSharedCluster } from './shared-cluster.js';
@@ -47,7 +46,7 @@ for (const [name, read] of thinOut(Object.entries(LONG_READS), 3)) {
     t.true(operations >= 51 && operations <= 53, `${operations} operations`);
   });
 
-  test(`beside 24 times ${name}, the listing of another user waits for a few pages`, async (t) => {
+  longTest(`beside 24 times ${name}, the listing of another user waits for a few pages`, async (t) => {
     const { connect, clock, revision, run, read: counted } = await startWithKeys();
     let doneCount = 0;
     const long = Array.from({ length: 24 }, () =>

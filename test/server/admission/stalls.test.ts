@@ -21,7 +21,7 @@ async function putDuringStall(stallMs: number, addresses: readonly string[]): Pr
   return new Set(await run(Promise.all(puts)));
 }
 
-test('no put fails in a stall of three seconds, whether one tenant writes or two', async (t) => {
+longTest('no put fails in a stall of three seconds, whether one tenant writes or two', async (t) => {
   t.deepEqual(await putDuringStall(3000, ['10.0.0.1']), new Set(['done']));
   t.deepEqual(await putDuringStall(3000, ['10.0.0.1', '10.0.0.2']), new Set(['done']));
 });

@@ -41,7 +41,7 @@ for (const [bulkAt, quietAt] of [
       },
     );
 
-test('a renewal passes the pipelines of its own user', async (t) => {
+longTest('a renewal passes the pipelines of its own user', async (t) => {
   const { connect, run } = await startSharedCluster(['ann'], { pendingMax: 400 });
   const ann = connect('ann');
   const taken = await run(ann.request().update(renewal('lock', 0)));
@@ -94,7 +94,7 @@ longTest(
   },
 );
 
-test('a write whose user is deleted while it waits is refused', async (t) => {
+longTest('a write whose user is deleted while it waits is refused', async (t) => {
   const { leader, admin, root, connect, run } = await startSharedCluster(['eve']);
   const eve = connect('eve');
   const all = Array.from({ length: 8 }, (_, at) =>
@@ -136,7 +136,7 @@ longTest('beside 32 listers, a get and a listing of another user wait for few of
   t.is((await run(Promise.all(lists))).filter(({ entries }) => entries.length === 1000).length, 32);
 });
 
-test('a count in a transaction ends when its caller has gone', async (t) => {
+longTest('a count in a transaction ends when its caller has gone', async (t) => {
   const { connect, clock, run, scans } = await startWithKeys();
   t.like(await run(connect('lister').request().readTxn(COUNT, 'stale')), { results: [{ count: 3000 }] });
   const scansPerCount = scans.count;
@@ -148,7 +148,7 @@ test('a count in a transaction ends when its caller has gone', async (t) => {
   t.true(scans.count - scansPerCount <= 4, `${scans.count - scansPerCount} further scans`);
 });
 
-test('the short listings of a tenant run side by side, whatever their limit', async (t) => {
+longTest('the short listings of a tenant run side by side, whatever their limit', async (t) => {
   const { connect, leader, run } = await startWithKeys();
   const list = (user: string) =>
     connect(user)
@@ -234,7 +234,7 @@ longTest('writes that compare small ranges run side by side, and so do all of a 
   }
 });
 
-test('scans and payloads that wait for their turn leave when their caller has gone', async (t) => {
+longTest('scans and payloads that wait for their turn leave when their caller has gone', async (t) => {
   const { connect, clock, leader, run } = await startWithKeys();
   const admission = leader.service.admission();
   const queues = [admission.scans, admission.payloads];
@@ -273,7 +273,7 @@ longTest('on a shared node a pipeline takes several turns, and keeps the order o
   t.is(String((await run(leader.service.read(['0'], 'stale'))).entries[0]?.value), 'v');
 });
 
-test('a follower knows that its only tenant is not alone, and so does its leader', async (t) => {
+longTest('a follower knows that its only tenant is not alone, and so does its leader', async (t) => {
   const { leader, follower, clock, connect, run } = await startSharedCluster(['ann', 'bob']);
   const areShared = async (...users: [onLeader: string, onFollower: string]): Promise<boolean[]> => {
     for (let round = 0; round < 2; round += 1) {
@@ -322,20 +322,23 @@ longTest('no sessions are left for tenants that have gone', async (t) => {
   t.is(held, 90);
 });
 
-test('a user that takes all the leases it can leaves some for others, and gets back those it revokes', async (t) => {
-  const { leader, connect, run } = await startSharedCluster(['greedy', 'quiet'], { size: 1 });
-  const { leases } = leader.node.store;
-  const count = leases.count.bind(leases);
-  Object.assign(leases, { count: async () => LEASES_MAX - 100 + (await count()) });
-  const grant = (user: string, id: number) => run(codeOf(connect(user).request().grantLease(60_000, id)));
-  t.is(await grant('quiet', 1000), 'done');
-  let held = 0;
-  while (held < 100 && (await grant('greedy', held + 1)) === 'done') held += 1;
-  t.is(held, 90);
-  t.is(await grant('quiet', 1001), 'done');
-  for (const id of [1, 2]) await run(connect('greedy').request().revokeLease(id));
-  t.is(await grant('greedy', 1), 'done');
-});
+longTest(
+  'a user that takes all the leases it can leaves some for others, and gets back those it revokes',
+  async (t) => {
+    const { leader, connect, run } = await startSharedCluster(['greedy', 'quiet'], { size: 1 });
+    const { leases } = leader.node.store;
+    const count = leases.count.bind(leases);
+    Object.assign(leases, { count: async () => LEASES_MAX - 100 + (await count()) });
+    const grant = (user: string, id: number) => run(codeOf(connect(user).request().grantLease(60_000, id)));
+    t.is(await grant('quiet', 1000), 'done');
+    let held = 0;
+    while (held < 100 && (await grant('greedy', held + 1)) === 'done') held += 1;
+    t.is(held, 90);
+    t.is(await grant('quiet', 1001), 'done');
+    for (const id of [1, 2]) await run(connect('greedy').request().revokeLease(id));
+    t.is(await grant('greedy', 1), 'done');
+  },
+);
 
 test('users that take all the watches they can leave some for others', async (t) => {
   const { admin, root, connect, run } = await startSharedCluster(['ann', 'bob', 'quiet'], { size: 1 });

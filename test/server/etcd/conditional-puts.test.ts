@@ -84,7 +84,7 @@ test('conditional puts share an entry, and each has its own revision in reads an
   t.false(refused.succeeded, 'another revision of the same entry does not match');
 });
 
-test('a conditional put answers exactly as a transaction that has its compare twice', async (t) => {
+longTest('a conditional put answers exactly as a transaction that has its compare twice', async (t) => {
   const record = async (rewrite: (txn: Txn) => Txn): Promise<unknown[]> => {
     const { cluster, leader, run } = await start({ size: 1, dataBytesMax: 10_000 });
     const { service } = leader;
@@ -123,7 +123,7 @@ test('a conditional put answers exactly as a transaction that has its compare tw
   );
 });
 
-test('of conditional puts on one key, one succeeds, and the others get its value', async (t) => {
+longTest('of conditional puts on one key, one succeeds, and the others get its value', async (t) => {
   const { cluster, leader, run } = await start();
   let known = 0;
   // A race that is lost to another node takes a second entry.
@@ -152,7 +152,7 @@ longTest('a conditional put whose outcome is unknown is not proposed again', asy
   t.is(leader.node.state.log.lastIndex, before + 1);
 });
 
-test('a conditional put ends in time on a node whose state does not answer', async (t) => {
+longTest('a conditional put ends in time on a node whose state does not answer', async (t) => {
   const stateDelaysMs = new Map<string, number>();
   const { cluster } = await start({ stateDelaysMs });
   const node = cluster.followers()[0]!;

@@ -99,7 +99,7 @@ longTest.serial('sorting, filters and limits apply to the whole range, not to it
   t.like(await range({ ...PREFIX, count_only: true, limit: 1 }), { kvs: [], more: false, count: KEYS });
 });
 
-test.serial('a range shows none of the writes that happen between its pages', async (t) => {
+longTest.serial('a range shows none of the writes that happen between its pages', async (t) => {
   const before = await range(PREFIX);
   let pages = 0;
   const during = await range(PREFIX, () => {
@@ -116,7 +116,7 @@ test.serial('a range shows none of the writes that happen between its pages', as
   t.like(during, { count: KEYS, header: { revision: before.header!.revision } });
 });
 
-test.serial('a compaction between the pages fails only a range that named its revision', async (t) => {
+longTest.serial('a compaction between the pages fails only a range that named its revision', async (t) => {
   const compacted = (): Promise<never> => Promise.reject(new ServiceError('revision-compacted', 'gone'));
   const { kvs, header } = await range(PREFIX, compacted);
   t.is(kvs.length, KEYS);

@@ -57,7 +57,7 @@ async function start() {
   return { cluster, leader, follower, txn: clientOf(cluster, follower) };
 }
 
-test('the compares of a nested transaction see the state before the outer one', async (t) => {
+longTest('the compares of a nested transaction see the state before the outer one', async (t) => {
   const { txn } = await start();
   await txn({ success: [put('a', '1')] });
   const inner = { compare: [hasValue('a', '2')], success: [put('b', 'new')], failure: [put('b', 'old')] };

@@ -96,22 +96,25 @@ test('a duplicate watch id is refused, and the watch with that id continues', as
   t.like(await stream.until(hasEvents), [{ watch_id: 7, events: [{ kv: { value: Buffer.from('v') } }] }]);
 });
 
-test('progress on a follower that lags follows the events, and reaches the revision of the leader', async (t) => {
-  const delays = new Map<string, number>();
-  const cluster = await startCluster({ stateDelaysMs: delays });
-  const leader = await cluster.leader();
-  const [follower] = cluster.followers();
-  const stream = openStream(t, cluster, follower!);
-  await stream.create({ key });
-  delays.set(follower!.id, 100);
-  const watched = await put(cluster, leader);
-  const other = await put(cluster, leader, 'other');
-  await cluster.clock.until(leader.service.grantLease(60_000), 'an entry without changes');
-  stream.request(PROGRESS);
-  const responses = await stream.until(isProgress);
-  t.deepEqual(revisionsOf(responses), [watched]);
-  t.like(responses.at(-1), { watch_id: -1, header: { revision: other } });
-});
+longTest(
+  'progress on a follower that lags follows the events, and reaches the revision of the leader',
+  async (t) => {
+    const delays = new Map<string, number>();
+    const cluster = await startCluster({ stateDelaysMs: delays });
+    const leader = await cluster.leader();
+    const [follower] = cluster.followers();
+    const stream = openStream(t, cluster, follower!);
+    await stream.create({ key });
+    delays.set(follower!.id, 100);
+    const watched = await put(cluster, leader);
+    const other = await put(cluster, leader, 'other');
+    await cluster.clock.until(leader.service.grantLease(60_000), 'an entry without changes');
+    stream.request(PROGRESS);
+    const responses = await stream.until(isProgress);
+    t.deepEqual(revisionsOf(responses), [watched]);
+    t.like(responses.at(-1), { watch_id: -1, header: { revision: other } });
+  },
+);
 
 longTest('progress is neither ahead of the events of a slow client nor behind them', async (t) => {
   const cluster = await startCluster({ size: 1 });
@@ -301,7 +304,7 @@ test('a watch on a range that the user may read in part leaves out the other key
   t.deepEqual(revisionsOf(await stream.until(hasEvents)), [visible]);
 });
 
-test('watches that are requested together share their rounds, and are confirmed in order', async (t) => {
+longTest('watches that are requested together share their rounds, and are confirmed in order', async (t) => {
   const delays = new Map<string, number>();
   const cluster = await startCluster({ stateDelaysMs: delays });
   const leader = await cluster.leader();

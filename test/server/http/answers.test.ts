@@ -6,9 +6,10 @@
 import test from 'ava';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { ServiceError } from '../../../api/service-error.js';
+import { longTest } from '../../support/size.js';
 import { MIB, assertProblem, exchange, postJson, startNode } from './harness.js';
 
-test('an expected failure keeps its code, its outcome and its Retry-After', async (t) => {
+longTest('an expected failure keeps its code, its outcome and its Retry-After', async (t) => {
   const { url, service } = await startNode(t);
   for (const code of Object.keys(ERRORS) as ErrorCode[]) {
     service.failure = new ServiceError(code, 'why', { cause: new Error('inside') });

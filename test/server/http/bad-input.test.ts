@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { ErrorCode } from '../../../api/errors.js';
+import { longTest } from '../../support/size.js';
 import { VALUE_BYTES_MAX, assertProblem, startNode } from './harness.js';
 
 type Case = readonly [body: string | Uint8Array, status: number, code: ErrorCode, field: string];
@@ -108,7 +109,7 @@ test('invalid bodies of /kv/<key>', async (t) => {
   t.deepEqual(service.proposed, []);
 });
 
-test('invalid parameters and paths are named', async (t) => {
+longTest('invalid parameters and paths are named', async (t) => {
   const { url, service } = await startNode(t);
   const cases: [method: string, path: string, field: string][] = [
     ['GET', '/get', 'key'],

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';
 import test from 'ava';
 import { readBody } from '../../../server/http/body.js';
+import { longTest } from '../../support/size.js';
 import { MIB, sendThenRead, startNode } from './harness.js';
 
 /** The parts of a request that `readBody` uses. */
@@ -47,11 +48,14 @@ test('the rest of a refused body is dropped, up to a limit', async (t) => {
   t.true(sent.destroyed);
 });
 
-test('a client that sends everything before it reads gets its refusal, also if the connection closes', async (t) => {
-  const { port } = await startNode(t);
-  for (const [path, status] of [
-    ['/kv/a', 413],
-    ['/nope', 404],
-  ] as const)
-    t.true((await sendThenRead(t, port, path, 20 * MIB)).startsWith(`HTTP/1.1 ${status} `), path);
-});
+longTest(
+  'a client that sends everything before it reads gets its refusal, also if the connection closes',
+  async (t) => {
+    const { port } = await startNode(t);
+    for (const [path, status] of [
+      ['/kv/a', 413],
+      ['/nope', 404],
+    ] as const)
+      t.true((await sendThenRead(t, port, path, 20 * MIB)).startsWith(`HTTP/1.1 ${status} `), path);
+  },
+);

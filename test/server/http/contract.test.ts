@@ -132,7 +132,7 @@ async function seed({ service }: Node): Promise<void> {
   if (!(await service.leases()).some(({ id }) => id === ID)) await service.grantLease(1000, ID);
 }
 
-test('an independent validator accepts the document', async (t) => {
+longTest('an independent validator accepts the document', async (t) => {
   const result = await new Validator().validate(structuredClone(document));
   t.true(result.valid, JSON.stringify(result.errors));
   t.true(ROUTES.flatMap(listDocumented).length > 300);

@@ -151,7 +151,7 @@ longTest('pipelined writes are executed separately and in order', async (t) => {
   t.deepEqual(read, values);
 });
 
-test('pipelined reads are executed a few at a time', async (t) => {
+longTest('pipelined reads are executed a few at a time', async (t) => {
   const { service, port } = await startNode(t);
   let open = (): void => undefined;
   const gate = new Promise<void>((resolve) => (open = resolve));

@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { ListResponse } from '../../../api/types.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { assertProblem, startNode } from './harness.js';
 
 const KEYS = ['a', 'a/1', 'a/2', 'b', 'é', '😀'];
@@ -102,7 +103,7 @@ test('a cursor carries its revision', async (t) => {
   t.is(await nextCursor(), '9>a');
 });
 
-test("a cursor never leaves its range, and doesn't widen the request's", async (t) => {
+longTest("a cursor never leaves its range, and doesn't widen the request's", async (t) => {
   const { url } = await startFilled(t);
   const next = async (first: string, second: string): Promise<string[]> => {
     const { cursor } = await list(`${url}/kv?limit=1&${first}`);
@@ -121,21 +122,24 @@ test("a cursor never leaves its range, and doesn't widen the request's", async (
 });
 
 for (const reverse of [false, true])
-  test(`a cursor continues ${reverse ? 'a descending' : 'an ascending'} listing after any character`, async (t) => {
-    const { url, service } = await startNode(t);
-    const ends = ['', '\0a', '\x01', 'a', 'a\0range', 'az', 'b', '\ud7ff', '\ue000', '\uffff', '😀'];
-    const keys = ends.map((end) => `k/${end}`);
-    for (const key of ['j', ...keys, 'l']) await service.put(key, '');
-    if (reverse) keys.reverse();
-    const base = `${url}/kv?prefix=k/&reverse=${reverse}`;
-    let cursor = '';
-    for (const [at, key] of keys.slice(0, -1).entries()) {
-      const page = await list(`${base}&start=j&end=m&limit=1&cursor=${cursor}`);
-      t.deepEqual(keysOf(page), [key]);
-      cursor = page.cursor!;
-      t.deepEqual(keysOf(await list(`${base}&cursor=${cursor}`)), keys.slice(at + 1));
-    }
-  });
+  tableTest(
+    `a cursor continues ${reverse ? 'a descending' : 'an ascending'} listing after any character`,
+    async (t) => {
+      const { url, service } = await startNode(t);
+      const ends = ['', '\0a', '\x01', 'a', 'a\0range', 'az', 'b', '\ud7ff', '\ue000', '\uffff', '😀'];
+      const keys = ends.map((end) => `k/${end}`);
+      for (const key of ['j', ...keys, 'l']) await service.put(key, '');
+      if (reverse) keys.reverse();
+      const base = `${url}/kv?prefix=k/&reverse=${reverse}`;
+      let cursor = '';
+      for (const [at, key] of keys.slice(0, -1).entries()) {
+        const page = await list(`${base}&start=j&end=m&limit=1&cursor=${cursor}`);
+        t.deepEqual(keysOf(page), [key]);
+        cursor = page.cursor!;
+        t.deepEqual(keysOf(await list(`${base}&cursor=${cursor}`)), keys.slice(at + 1));
+      }
+    },
+  );
 
 test('a cursor of 0.16.0 continues its listing within its range', async (t) => {
   const { url } = await startFilled(t);

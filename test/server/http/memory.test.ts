@@ -79,7 +79,7 @@ longTest('a buffer that many streams send is charged once, for as long as one of
   t.is(countCopies(), 0);
 });
 
-test('strangers that never complete a handshake give their places to a client', async (t) => {
+longTest('strangers that never complete a handshake give their places to a client', async (t) => {
   const { caFile, certFile, keyFile } = await certificates(t);
   const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile), ca: undefined };
   const memory = new MemoryBudget();

@@ -105,7 +105,7 @@ test('a flag may be True or False', async (t) => {
   await assertProblem(t, await fetch(`${url}/kv?keysOnly=None`), 400, 'bad-request', 'keysOnly');
 });
 
-test('null as an option gives the command that its absence gives', async (t) => {
+longTest('null as an option gives the command that its absence gives', async (t) => {
   const { url, service } = await startNode(t);
   const set = { ...SET, valueBase64: null, ttlMs: null, expiresAt: null, lease: null, keepTtl: null };
   for (const [path, body] of [

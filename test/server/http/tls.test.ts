@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
-import test from 'ava';
 import { pino } from 'pino';
 import { peerGate } from '../../../server/rpc/connection/gate.js';
 import { certificates } from '../../support/certificates.js';
+import { tableTest } from '../../support/size.js';
 import { startNode } from './harness.js';
 
 const CALL = '{"jsonrpc":"2.0","id":1,"method":"x"}';
@@ -32,7 +32,7 @@ function call(port: number, options: object): Promise<CallResult> {
 }
 
 for (const maxVersion of ['TLSv1.2', 'TLSv1.3']) {
-  test(`a resumed session provides no certificate that was never sent (${maxVersion})`, async (t) => {
+  tableTest(`a resumed session provides no certificate that was never sent (${maxVersion})`, async (t) => {
     const { certFile, keyFile, caFile } = await certificates(t);
     const own = { cert: readFileSync(certFile), key: readFileSync(keyFile) };
     const tls = { ...own, ca: readFileSync(caFile) };

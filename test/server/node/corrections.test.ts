@@ -7,7 +7,7 @@ import type { JobInput } from '../../../state-machine/queues/command.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { startCluster } from '../cluster.js';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest, tableTest, thinOut } from '../../support/size.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -92,7 +92,7 @@ test('a start with the clock far ahead warns of the step, if anything can expire
   );
 });
 
-test('a sleep counts only for the delays that began before it, and a later outage for all', async (t) => {
+longTest('a sleep counts only for the delays that began before it, and a later outage for all', async (t) => {
   const { enqueue, skew, settle, boot, minutesLeft } = await start();
   await enqueue({ id: 'before', delayMs: 11 * HOUR_MS });
   skew(8 * HOUR_MS);
@@ -102,7 +102,7 @@ test('a sleep counts only for the delays that began before it, and a later outag
   t.deepEqual(Object.fromEntries(await minutesLeft()), { after: 60, before: 120 });
 });
 
-test('a delay that begins just after a sleep counts the later ones', async (t) => {
+longTest('a delay that begins just after a sleep counts the later ones', async (t) => {
   const { enqueue, skew, settle, minutesLeft } = await start();
   skew(8 * HOUR_MS);
   await enqueue({ id: 'a', delayMs: 3 * HOUR_MS });
@@ -114,7 +114,7 @@ test('a delay that begins just after a sleep counts the later ones', async (t) =
 });
 
 for (const way of ['skew', 'boot'] as const)
-  test(`a clock that is ahead after a ${way} and comes back changes no delay`, async (t) => {
+  tableTest(`a clock that is ahead after a ${way} and comes back changes no delay`, async (t) => {
     const node = await start();
     await node.enqueue({ id: 'before', delayMs: 3 * HOUR_MS });
     await node[way](2 * HOUR_MS);
@@ -125,7 +125,7 @@ for (const way of ['skew', 'boot'] as const)
     t.deepEqual(Object.fromEntries(await node.minutesLeft()), { before: 179, meanwhile: 60 });
   });
 
-test('a wait for a message that begins after a sleep lasts its whole time', async (t) => {
+longTest('a wait for a message that begins after a sleep lasts its whole time', async (t) => {
   const { update, enqueue, skew, settle, minutesLeft } = await start();
   await enqueue({ id: 'a' });
   skew(8 * HOUR_MS);
@@ -139,7 +139,7 @@ test('a wait for a message that begins after a sleep lasts its whole time', asyn
 });
 
 for (const year of thinOut([1970, 2025], 2))
-  test(`a boot in ${year} gives no due time a second job, and ends no delay`, async (t) => {
+  longTest(`a boot in ${year} gives no due time a second job, and ends no delay`, async (t) => {
     const { ask, update, enqueue, skew, settle, boot, ids } = await start();
     const { keepIdMs: _, ...retry } = JOB_DEFAULTS;
     const times = { cron: '0 0 1 * *', timeZone: 'UTC', missed: 'once' } as const;
@@ -201,7 +201,7 @@ longTest('a correction by a year moves a date, and no backoff', async (t) => {
 });
 
 for (const way of ['skew', 'boot'] as const)
-  test(`a time that is in doubt after a ${way} deletes only what has expired either way`, async (t) => {
+  tableTest(`a time that is in doubt after a ${way} deletes only what has expired either way`, async (t) => {
     const node = await start(YEAR_MS);
     await node.update({ op: 'set', key: 'first', value });
     await node[way](0);

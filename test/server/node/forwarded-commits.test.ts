@@ -5,6 +5,7 @@ import { FEATURES, SPECIFIED_FEATURES } from '../../../server/members/address-bo
 import { CLIENTS_MS } from '../../../server/node/lazy-apply.js';
 import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
+import { longTest } from '../../support/size.js';
 
 /** Writes through a follower, and counts the messages that only carry the commit index. */
 async function writeThroughFollower(features: readonly string[]) {
@@ -37,7 +38,14 @@ test('a forwarded write takes four messages, and later reads on its node include
   t.deepEqual(await writeThroughFollower(FEATURES), { commitMessages: 0, seen: ['a', 'b', 'c'], tookMs: 12 });
 });
 
-test('a traced follower, or one of the previous release, gets the commit index in a message', async (t) => {
-  const features = SPECIFIED_FEATURES;
-  t.deepEqual(await writeThroughFollower(features), { commitMessages: 3, seen: ['a', 'b', 'c'], tookMs: 12 });
-});
+longTest(
+  'a traced follower, or one of the previous release, gets the commit index in a message',
+  async (t) => {
+    const features = SPECIFIED_FEATURES;
+    t.deepEqual(await writeThroughFollower(features), {
+      commitMessages: 3,
+      seen: ['a', 'b', 'c'],
+      tookMs: 12,
+    });
+  },
+);

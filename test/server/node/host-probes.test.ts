@@ -8,7 +8,7 @@ import type { Dial } from '../../../server/common/ports.js';
 import { HostProbes, PROBE_ATTEMPTS } from '../../../server/node/host-probes.js';
 import { prepareDial } from '../../../server/rpc/connection/dial-host.js';
 import { onLinux } from '../../support/needs.js';
-import { tableTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 import { waitFor } from '../../support/wait-for.js';
 import { startCluster } from '../cluster.js';
 import { read, write } from '../requests.js';
@@ -53,7 +53,7 @@ for (const [name, dial, setting] of [
     t.true(followers.some(({ node }) => node.isLeader()));
   });
 
-test('a follower holds a write while its leader is overdue, and gives it to the next one', async (t) => {
+longTest('a follower holds a write while its leader is overdue, and gives it to the next one', async (t) => {
   const { cluster, followers } = await silenceLeader(ACCEPTING);
   await cluster.clock.run(200);
   await write(cluster, followers[0]!, 'k', 'v');

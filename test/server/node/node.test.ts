@@ -184,22 +184,25 @@ test('a write whose entry was overwritten by another leader is proposed again, a
   }
 });
 
-test('a follower whose leader hangs reports an unknown write, and reads from the next leader', async (t) => {
-  const cluster = await startCluster();
-  const old = await cluster.leader();
-  await write(cluster, old, 'k', '1');
-  const others = cluster.followers();
-  cluster.partition(others);
-  const [a, b] = others;
-  const reading = ended(cluster, a!.service.read(['k'], 'linearizable'));
-  const written = b!.service.update(setOf('k', '2'));
-  const { as, ms } = await reading;
-  t.regex(as, /"revision"/);
-  t.true(ms < LEADER_WAIT_MS, `${ms} ms`);
-  // Sent, and never answered: it may have been appended.
-  t.is((await ended(cluster, written)).as, 'timeout unknown');
-  t.is((await write(cluster, b!, 'k', '3')).status, 'set');
-});
+longTest(
+  'a follower whose leader hangs reports an unknown write, and reads from the next leader',
+  async (t) => {
+    const cluster = await startCluster();
+    const old = await cluster.leader();
+    await write(cluster, old, 'k', '1');
+    const others = cluster.followers();
+    cluster.partition(others);
+    const [a, b] = others;
+    const reading = ended(cluster, a!.service.read(['k'], 'linearizable'));
+    const written = b!.service.update(setOf('k', '2'));
+    const { as, ms } = await reading;
+    t.regex(as, /"revision"/);
+    t.true(ms < LEADER_WAIT_MS, `${ms} ms`);
+    // Sent, and never answered: it may have been appended.
+    t.is((await ended(cluster, written)).as, 'timeout unknown');
+    t.is((await write(cluster, b!, 'k', '3')).status, 'set');
+  },
+);
 
 test("a follower that can't reach its leader waits for another one, and nothing is lost", async (t) => {
   const cluster = await startCluster();

@@ -64,7 +64,7 @@ for (const [size, which] of [
     t.is(await read(cluster, findLeader()!, 'leased'), undefined);
   });
 
-test("a follower that takes over from a stalled leader doesn't count the stall", async (t) => {
+longTest("a follower that takes over from a stalled leader doesn't count the stall", async (t) => {
   const { cluster, first, findLeader, renewFor, stall } = await start(3);
   stall(STALL_MS + 500, (id) => id !== first.id);
   await renewFor(STALL_MS);

@@ -67,7 +67,7 @@ test('a stale read first applies what its node has postponed', async (t) => {
   t.is(await read(cluster, chosen, 'k', 'stale'), 'second');
 });
 
-test('a stale read at an acknowledged revision waits for it on a spare', async (t) => {
+longTest('a stale read at an acknowledged revision waits for it on a spare', async (t) => {
   for (const isListing of [false, true]) {
     const { cluster, leader, spare } = await begin();
     const at = { revision: lastIndexOf(leader) };
@@ -83,7 +83,7 @@ test('a stale read at an acknowledged revision waits for it on a spare', async (
   }
 });
 
-test('a read or a write on a spare waits for no heartbeat', async (t) => {
+longTest('a read or a write on a spare waits for no heartbeat', async (t) => {
   for (const isRead of [true, false]) {
     const { cluster, leader, spare } = await begin();
     t.true(lastIndexOf(spare) < lastIndexOf(leader));

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { startCluster, type ClusterOptions } from '../cluster.js';
 import { read, write } from '../requests.js';
+import { longTest } from '../../support/size.js';
 
 /** A cluster that has had a write, and then time for all its tasks to fall asleep. */
 async function startIdle(options: ClusterOptions = {}) {
@@ -68,13 +69,16 @@ test('a follower counts its promise from the arrival of the heartbeat, and campa
   t.true(tookMs > timeoutMs - 10 && tookMs <= timeoutMs + 1, `${tookMs} ms instead of ${timeoutMs}`);
 });
 
-test('followers with clients learn of the last commit within two ticks, not with the next heartbeat', async (t) => {
-  const { cluster, clock, leader } = await startIdle();
-  for (let round = 0; round < 5; round += 1) {
-    for (const follower of cluster.followers()) await read(cluster, follower, 'a');
-    await write(cluster, leader, 'a', '2');
-    await clock.run(22);
-    for (const { node } of cluster.followers()) t.is(node.appliedIndex, leader.node.appliedIndex);
-    await clock.run(117);
-  }
-});
+longTest(
+  'followers with clients learn of the last commit within two ticks, not with the next heartbeat',
+  async (t) => {
+    const { cluster, clock, leader } = await startIdle();
+    for (let round = 0; round < 5; round += 1) {
+      for (const follower of cluster.followers()) await read(cluster, follower, 'a');
+      await write(cluster, leader, 'a', '2');
+      await clock.run(22);
+      for (const { node } of cluster.followers()) t.is(node.appliedIndex, leader.node.appliedIndex);
+      await clock.run(117);
+    }
+  },
+);

@@ -5,7 +5,7 @@ import { JOB_DEFAULTS } from '../../../api/queues.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import { DRIFT_MS_MAX } from '../../../server/node/time-of-day/time-of-day.js';
 import { startCluster, type TestNode } from '../cluster.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const HOUR_MS = 3_600_000;
 const FORTY_DAYS_MS = 40 * 24 * HOUR_MS;
@@ -57,7 +57,7 @@ async function start(size: number) {
 }
 
 for (const size of [1, 3]) {
-  test(`the delay of a job counts outages, with ${size} nodes`, async (t) => {
+  tableTest(`the delay of a job counts outages, with ${size} nodes`, async (t) => {
     const { cluster, clock, outage, stats } = await start(size);
     await outage(HOUR_MS - 3000);
     await clock.run(2000);

@@ -132,7 +132,7 @@ test('a step commits its writes once, and a message wakes the job that waits for
   });
 });
 
-test('a backoff of six hours is not cut to one, and delayed jobs are listed by their time', async (t) => {
+longTest('a backoff of six hours is not cut to one, and delayed jobs are listed by their time', async (t) => {
   const node = await startNode(t);
   const hourMs = 3_600_000;
   await enqueue(node, [
@@ -146,7 +146,7 @@ test('a backoff of six hours is not cut to one, and delayed jobs are listed by t
   });
 });
 
-test('the claims of a pipeline stop once its answer is full', async (t) => {
+longTest('the claims of a pipeline stop once its answer is full', async (t) => {
   const { service } = await startNode(t);
   const job = { value: Buffer.alloc(CLAIM_BYTES_MAX), delayMs: 0, ...JOB_DEFAULTS };
   const count = PIPELINE_READ_BYTES_MAX / CLAIM_BYTES_MAX;
@@ -236,7 +236,7 @@ longTest('bad input for a queue names its field, and changes nothing', async (t)
   t.is((await node.service.entries()).size, 0);
 });
 
-test('a queue takes the rights to all of its keys, by every way in', async (t) => {
+longTest('a queue takes the rights to all of its keys, by every way in', async (t) => {
   const node = await startNode(t, {
     auth: { clients: [{ name: 'root', sha256: digest('root'), rights: 'admin' }] },
   });

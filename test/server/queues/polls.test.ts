@@ -172,7 +172,7 @@ longTest(
   },
 );
 
-test('a follower lists the workers of the leader, until they stop asking', async (t) => {
+longTest('a follower lists the workers of the leader, until they stop asking', async (t) => {
   const { cluster, clock, poll, run } = await start({});
   const { service } = cluster.followers()[0]!;
   await poll({ worker: 'a', concurrency: 4, slots: 0 }, { waitMs: WORKER_SEEN_MS });

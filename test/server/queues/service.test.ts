@@ -38,29 +38,32 @@ async function startWaiting(
 
 const connected = (count: number) => Array.from({ length: count }, () => ({ aborted: false }));
 
-test('a new job wakes one waiting worker at once, and the others only if it stays unclaimed', async (t) => {
-  const cluster = await startCluster({ sweeping: true });
-  const { clock } = cluster;
-  const leader = await cluster.leader();
-  const follower = cluster.followers()[0]!;
-  const outcomes = await startWaiting(cluster, follower, [{ aborted: true }, ...connected(4)]);
-  const index = leader.node.appliedIndex;
-  await clock.run(1000);
-  t.is(leader.node.appliedIndex, index, 'waiting writes nothing');
-  await enqueue(cluster, follower, JOB);
-  await clock.run(5);
-  t.deepEqual(outcomes, [false, true, undefined, undefined, undefined]);
-  await clock.until(follower.service.update({ op: 'claim', key, limit: 1, ttlMs: 1000 }), 'a claim');
-  await clock.run(900);
-  t.is(outcomes[2], undefined);
-  await clock.when(() => outcomes[2] === true, 'the job returns', 400);
-  t.is(outcomes[3], undefined);
-  await clock.run(300);
-  t.deepEqual(outcomes, [false, true, true, true, true]);
-  t.is(follower.service.watchStats().watches, 0);
-});
+longTest(
+  'a new job wakes one waiting worker at once, and the others only if it stays unclaimed',
+  async (t) => {
+    const cluster = await startCluster({ sweeping: true });
+    const { clock } = cluster;
+    const leader = await cluster.leader();
+    const follower = cluster.followers()[0]!;
+    const outcomes = await startWaiting(cluster, follower, [{ aborted: true }, ...connected(4)]);
+    const index = leader.node.appliedIndex;
+    await clock.run(1000);
+    t.is(leader.node.appliedIndex, index, 'waiting writes nothing');
+    await enqueue(cluster, follower, JOB);
+    await clock.run(5);
+    t.deepEqual(outcomes, [false, true, undefined, undefined, undefined]);
+    await clock.until(follower.service.update({ op: 'claim', key, limit: 1, ttlMs: 1000 }), 'a claim');
+    await clock.run(900);
+    t.is(outcomes[2], undefined);
+    await clock.when(() => outcomes[2] === true, 'the job returns', 400);
+    t.is(outcomes[3], undefined);
+    await clock.run(300);
+    t.deepEqual(outcomes, [false, true, true, true, true]);
+    t.is(follower.service.watchStats().watches, 0);
+  },
+);
 
-test('a wait ends at once if there are jobs, after its time, and when its node stops', async (t) => {
+longTest('a wait ends at once if there are jobs, after its time, and when its node stops', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const leader = await cluster.leader();
   await enqueue(cluster, leader, { ...JOB, delayMs: 6000 });

@@ -4,6 +4,7 @@ import test from 'ava';
 import type { ListQuery } from '../../../store/queries.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { ended, read, setOf, write } from '../requests.js';
+import { longTest } from '../../support/size.js';
 
 const EVERY_KEY: ListQuery = { limit: 10, reverse: false, keysOnly: false, bytesMax: Infinity };
 
@@ -17,7 +18,7 @@ async function startWithSlowFollower(): Promise<{ cluster: Cluster; leader: Test
   return { cluster, leader, follower };
 }
 
-test('a follower has applied every kind of write by the time it answers', async (t) => {
+longTest('a follower has applied every kind of write by the time it answers', async (t) => {
   const { cluster, leader, follower } = await startWithSlowFollower();
   const { service } = follower;
   const writes: Record<string, () => Promise<unknown>> = {
@@ -56,7 +57,7 @@ test('a stale read of a follower finds what was written through it, without a wa
   }
 });
 
-test('a follower that gets no entries acknowledges no write, but keeps leases alive', async (t) => {
+longTest('a follower that gets no entries acknowledges no write, but keeps leases alive', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const [follower, other] = cluster.followers() as [TestNode, TestNode];

@@ -1,7 +1,7 @@
 /** Listings of a real node, through HTTP, the SDK and `kv`. */
 
 import { writeFileSync } from 'node:fs';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import type { ListResponse } from '../../../api/types.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
@@ -31,22 +31,25 @@ async function startFilled(t: ExecutionContext, isEncrypted = false) {
 
 const keysOf = ({ entries }: Pick<ListResponse, 'entries'>): string[] => entries.map(({ key }) => key);
 
-test('a cursor stays at its revision; one without a known revision goes on at the current one', async (t) => {
-  const { client, list } = await startFilled(t);
-  const first = await list('limit=2');
-  await client.delete('a/e');
-  await client.set('b', 'new');
-  const second = await list(`cursor=${first.cursor}`);
-  t.deepEqual(keysOf(second), KEYS.slice(2));
-  t.is(second.revision, first.revision);
-  t.true(second.entries.every(({ ttlMs = 0 }) => ttlMs > 0));
-  t.is(await client.count({ revision: first.revision, start: 'a/e', end: 'b' }), 1);
+longTest(
+  'a cursor stays at its revision; one without a known revision goes on at the current one',
+  async (t) => {
+    const { client, list } = await startFilled(t);
+    const first = await list('limit=2');
+    await client.delete('a/e');
+    await client.set('b', 'new');
+    const second = await list(`cursor=${first.cursor}`);
+    t.deepEqual(keysOf(second), KEYS.slice(2));
+    t.is(second.revision, first.revision);
+    t.true(second.entries.every(({ ttlMs = 0 }) => ttlMs > 0));
+    t.is(await client.count({ revision: first.revision, start: 'a/e', end: 'b' }), 1);
 
-  const current = ['a/b/c/3', 'a/d/4', 'b', 'z'];
-  const cursorOf = (text: string): string => Buffer.from(text).toString('base64url');
-  t.deepEqual(keysOf(await list(`cursor=${cursorOf('>a/b/2')}`)), current, 'one without a revision');
-  t.deepEqual(keysOf(await list(`cursor=${cursorOf('999999>a/b/2')}`)), current, 'one of another cluster');
-});
+    const current = ['a/b/c/3', 'a/d/4', 'b', 'z'];
+    const cursorOf = (text: string): string => Buffer.from(text).toString('base64url');
+    t.deepEqual(keysOf(await list(`cursor=${cursorOf('>a/b/2')}`)), current, 'one without a revision');
+    t.deepEqual(keysOf(await list(`cursor=${cursorOf('999999>a/b/2')}`)), current, 'one of another cluster');
+  },
+);
 
 longTest('the SDK and kv list folders and count keys', async (t) => {
   const { node, url, client } = await startFilled(t);

@@ -4,6 +4,7 @@ import test from 'ava';
 import { checkSpaceForState } from '../../../snapshot/lifecycle/disk-space.js';
 import { SnapshotError } from '../../../snapshot/errors.js';
 import { defer, rowsOf } from '../samples.js';
+import { longTest } from '../../support/size.js';
 import type { OneNode } from './one-node.js';
 import { oneNode } from './one-node.js';
 
@@ -43,14 +44,17 @@ test('without space for a new snapshot, older ones are removed, except those in 
   await node.take(9);
 });
 
-test('a snapshot that fills the disk is cancelled while it is written, and its file removed', async (t) => {
-  const mebibyte = 1024 ** 2;
-  const node = await oneNode({ freeBytes: FREE_BYTES }, rowsOf(12, mebibyte));
-  node.disk.capacityBytes = 6 * mebibyte + FREE_BYTES;
-  const error = await t.throwsAsync(node.take(2), { instanceOf: SnapshotError });
-  t.is(error.fault, 'full');
-  t.deepEqual([...node.disk.files], []);
-});
+longTest(
+  'a snapshot that fills the disk is cancelled while it is written, and its file removed',
+  async (t) => {
+    const mebibyte = 1024 ** 2;
+    const node = await oneNode({ freeBytes: FREE_BYTES }, rowsOf(12, mebibyte));
+    node.disk.capacityBytes = 6 * mebibyte + FREE_BYTES;
+    const error = await t.throwsAsync(node.take(2), { instanceOf: SnapshotError });
+    t.is(error.fault, 'full');
+    t.deepEqual([...node.disk.files], []);
+  },
+);
 
 test('a state without space beside the present one is not restored; older snapshots are removed first', async (t) => {
   const node = await oneNode();

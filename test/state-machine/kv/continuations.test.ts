@@ -94,7 +94,7 @@ longTest(
   },
 );
 
-test('a lease with many keys ends with continuations, unless it was kept alive', (t) => {
+longTest('a lease with many keys ends with continuations, unless it was kept alive', (t) => {
   const machine = machineWith([], ['p']);
   machine.apply(1, ...MANY.map((key) => ({ op: 'set', key, value, lease: LEASE }) as const), {
     op: 'set',
@@ -167,7 +167,7 @@ longTest('the operations of a transaction see large range deletes in order', (t)
   fc.assert(agrees, { seed: 42, numRuns: bySize({ short: 6, long: 30 }) });
 });
 
-test('a transaction that fails after a large range delete deletes nothing', (t) => {
+longTest('a transaction that fails after a large range delete deletes nothing', (t) => {
   const machine = machineWith(MANY, []);
   const then = [
     { op: 'delete', start: 'p/' },

@@ -111,7 +111,7 @@ longTest('a parent learns of each child in a queue whose delete takes several en
   t.like(family.get('p'), { state: 'waiting', journal: { messages: 1100 } });
 });
 
-test('a parent of many children is woken by the last one, by a message, or after a while', (t) => {
+longTest('a parent of many children is woken by the last one, by a message, or after a while', (t) => {
   const wakers: ((family: Family) => unknown)[] = [
     (family) => family.completeChildren(18),
     (family) => family.commit({ op: 'send', key, id: 'p', name: 'stop' }),

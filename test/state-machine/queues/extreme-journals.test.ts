@@ -72,7 +72,7 @@ longTest('a long journal is deleted by several entries of a bounded size', (t) =
   t.is(queue.stepKeyCount, 0);
 });
 
-test('a job that has taken the id meanwhile keeps its journal, even within the same entry', (t) => {
+longTest('a job that has taken the id meanwhile keeps its journal, even within the same entry', (t) => {
   const queue = new Journals();
   queue.fill('a', 100);
   const again = [{ op: 'enqueue', key, ...job('', { id: 'a' }) } as const];
@@ -114,7 +114,7 @@ test('the repetition of a claim does not read journals', (t) => {
   t.true(lookups < 30, `${lookups} rows`);
 });
 
-test('a key of the index stays short, whatever it held, and still finds every step', (t) => {
+longTest('a key of the index stays short, whatever it held, and still finds every step', (t) => {
   const queue = new Journals();
   queue.fill('a', 1);
   const index = indexKey(key, 'a', 0);

@@ -129,7 +129,7 @@ test('a job keeps its latest failures, and the queue counts them by the minute',
   t.like(queue.summary, { completed: 1, failed: JOB_FAILURES_MAX + 1 });
 });
 
-test('jobs that fail together return apart, after a backoff that doubles up to its limit', (t) => {
+longTest('jobs that fail together return apart, after a backoff that doubles up to its limit', (t) => {
   const queue = new TestQueue();
   queue.enqueue(...times(50, () => job('', { backoffMs: 10_000, backoffMaxMs: 30_000 })));
   for (const backoffMs of [10_000, 20_000, 30_000]) {

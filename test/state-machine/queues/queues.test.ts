@@ -8,6 +8,7 @@ import { keyIn, splitKey } from '../../../state-machine/queues/layout.js';
 import { decodeSchedule, encodeSchedule } from '../../../state-machine/queues/records.js';
 import { DATA_BYTES_ROW } from '../../../state-machine/kv/rows.js';
 import { FIRST_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { longTest } from '../../support/size.js';
 import { TestQueue, job, key, set } from './test-queue.js';
 
 /** Runs a test in the frozen queues of state format 6, and in the present ones. */
@@ -218,24 +219,36 @@ test('the key of a job names its queue and its id, whatever the id', (t) => {
   );
 });
 
-test('format 6: a record with any field of the wrong kind is refused, or still yields a working job', (t) => {
-  const valid = { id: 'a', attempt: 0, enqueuedAt: 0, ...JOB_DEFAULTS };
-  const field = fc.constantFrom(...Object.keys(valid), 'position', 'claim', 'error', 'schedule', '__proto__');
-  fc.assert(
-    fc.property(field, fc.jsonValue({ maxDepth: 1 }), (name, value) => {
-      const record = Buffer.from(JSON.stringify({ ...valid, [name]: value }));
-      t.is(decodeSchedule(record), undefined);
-      const queue = new TestQueue(FIRST_FORMAT.queues);
-      queue.run(set(`${key}jobs/a`, 'value'));
-      queue.run(set(`${key}waiting/0`, record));
-      for (const { id, claim } of queue.claim()) queue.settle({ action: 'fail', id, claim });
-      queue.pass(JOB_DEFAULTS.backoffMaxMs);
-      t.false(queue.folders().includes('delayed') && decodeJob(record)?.backoffMaxMs === valid.backoffMaxMs);
-      t.false(queue.folders().includes('active'));
-    }),
-    { numRuns: 60 },
-  );
-});
+longTest(
+  'format 6: a record with any field of the wrong kind is refused, or still yields a working job',
+  (t) => {
+    const valid = { id: 'a', attempt: 0, enqueuedAt: 0, ...JOB_DEFAULTS };
+    const field = fc.constantFrom(
+      ...Object.keys(valid),
+      'position',
+      'claim',
+      'error',
+      'schedule',
+      '__proto__',
+    );
+    fc.assert(
+      fc.property(field, fc.jsonValue({ maxDepth: 1 }), (name, value) => {
+        const record = Buffer.from(JSON.stringify({ ...valid, [name]: value }));
+        t.is(decodeSchedule(record), undefined);
+        const queue = new TestQueue(FIRST_FORMAT.queues);
+        queue.run(set(`${key}jobs/a`, 'value'));
+        queue.run(set(`${key}waiting/0`, record));
+        for (const { id, claim } of queue.claim()) queue.settle({ action: 'fail', id, claim });
+        queue.pass(JOB_DEFAULTS.backoffMaxMs);
+        t.false(
+          queue.folders().includes('delayed') && decodeJob(record)?.backoffMaxMs === valid.backoffMaxMs,
+        );
+        t.false(queue.folders().includes('active'));
+      }),
+      { numRuns: 60 },
+    );
+  },
+);
 
 testBoth(
   'the jobs of a queue that was deleted are not claimed before they are purged, and their ids are free',

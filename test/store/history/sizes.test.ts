@@ -1,6 +1,5 @@
 /** Revisions with many changes, keys with many versions, and long histories of format 4. */
 
-import test from 'ava';
 import { keyFromBytes } from '../../../api/byte-keys.js';
 import { encodeCommand } from '../../../state-machine/codec/commands.js';
 import { revisionOfHistoryRow } from '../../../state-machine/kv/layout/change-rows.js';
@@ -101,7 +100,7 @@ longTest('a snapshot holds all rows of a revision, or none', async (t) => {
   }
 });
 
-test('a snapshot leaves out the changes that were purged after its view', async (t) => {
+longTest('a snapshot leaves out the changes that were purged after its view', async (t) => {
   const { stateDisk, state, run, revision } = await startWithLargeRevision();
   const reads = sideReadsOf(stateDisk.rows, state);
   // A write follows the delete, and then the first purge.

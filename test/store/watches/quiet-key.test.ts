@@ -7,6 +7,7 @@ import type { KeyOp } from '../../../state-machine/operation.js';
 import type { WatchedKeys } from '../../../store/changes.js';
 import { startCluster, type ClusterOptions } from '../../server/cluster.js';
 import { setOf } from '../../server/requests.js';
+import { longTest } from '../../support/size.js';
 
 const KEY = 'a/key';
 /** These changes fill a page of the history. The keys' versions sort on both sides of `KEY`'s. */
@@ -35,7 +36,7 @@ async function start(options: ClusterOptions = {}) {
   return { service, node, run, commit, catchUp };
 }
 
-test("a watch of one key doesn't read the changes of other keys until its next event", async (t) => {
+longTest("a watch of one key doesn't read the changes of other keys until its next event", async (t) => {
   const { node, commit, catchUp } = await start();
   const after = node.appliedIndex;
   for (const ops of [[setOf(KEY, 'v')], [DELETE], [setOf(KEY, 'v')], []]) {

@@ -43,7 +43,7 @@ longTest('apply names a remedy that works for a file with too many changes', asy
   t.is(await client.count({ prefix: 'c/' }), 1001);
 });
 
-test('apply writes once, prints its undo, and shows values only on request', async (t) => {
+longTest('apply writes once, prints its undo, and shows values only on request', async (t) => {
   const { client, write, read, file, run } = await start(t);
   await client.keepHistory('c/');
   await client.set('c/lock', 'holder', { ttlMs: 600_000 });

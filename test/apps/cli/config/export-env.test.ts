@@ -60,7 +60,7 @@ test('a .env export refuses what has no harmless spelling', (t) => {
   t.is(formatEnvLine('log.file', '/a'), 'export log.file=/a\n');
 });
 
-test('a prefix is exported to a private .env file, against which --exit-code finds drift', async (t) => {
+longTest('a prefix is exported to a private .env file, against which --exit-code finds drift', async (t) => {
   const { node, client, write } = await startScene(t);
   const folder = await directory(t);
   const file = path.join(folder, 'api.env');

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { bySize, longTest } from '../../../support/size.js';
 import { directory, kv } from '../kv.js';
@@ -47,7 +47,7 @@ longTest('a revert of the last revision of an import names the --to that undoes 
   );
 });
 
-test('a plan that overwrites an expiring key warns, and prints no undo', async (t) => {
+longTest('a plan that overwrites an expiring key warns, and prints no undo', async (t) => {
   const { client, write, read, run } = await start(t);
   await client.set('c/A', 'old', { ttlMs: 600_000 });
   await write({ 'd/A': 'new', 'd/B': 'new' });

@@ -24,7 +24,8 @@ import { EtcdError } from '../../../../server/etcd/protocol/status.js';
 import { waitFor } from '../../../support/wait-for.js';
 import { BYTES_MAX, framed, readOutcome, serveGrpc, type ServeOptions } from './serve.js';
 import { destroySession } from '../../../support/destroy-session.js';
-import { bySize } from '../../../support/size.js';
+import type { Test } from '../../../support/needs.js';
+import { bySize, longTest } from '../../../support/size.js';
 
 const PUT = 'etcdserverpb.KV/Put';
 const RANGE = 'etcdserverpb.KV/Range';
@@ -46,14 +47,20 @@ const HANDLERS: Handlers = {
 
 type Serve = (handlers?: Handlers, options?: ServeOptions) => ReturnType<typeof serveGrpc>;
 
-function testBoth(title: string, run: (t: ExecutionContext, serve: Serve) => Promise<void>): void {
+type Run = (t: ExecutionContext, serve: Serve) => Promise<void>;
+
+function declareBoth(declare: Test, title: string, run: Run): void {
   for (const [name, serveHttp2] of Object.entries({
     'fast path': serveWithFastPath,
     'node:http2': serveWithNodeHttp2,
   }))
-    test(`gRPC on ${name}: ${title}`, (t) =>
-      run(t, (handlers, options) => serveGrpc(t, { ...HANDLERS, ...handlers }, { ...options, serveHttp2 })));
+    declare(`gRPC on ${name}: ${title}`, (t) =>
+      run(t, (handlers, options) => serveGrpc(t, { ...HANDLERS, ...handlers }, { ...options, serveHttp2 })),
+    );
 }
+
+const testBoth = (title: string, run: Run) => declareBoth(test, title, run);
+const longTestBoth = (title: string, run: Run) => declareBoth(longTest, title, run);
 
 function gate() {
   let open = (): void => undefined;
@@ -73,7 +80,7 @@ testBoth('requests and responses of many frames and windows arrive whole', async
   await waitFor('only the connection is left', () => pool.heldBytes < 100 * KIB);
 });
 
-testBoth('puts are answered while a range of 24 MB is unread on their connection', async (t, serve) => {
+longTestBoth('puts are answered while a range of 24 MB is unread on their connection', async (t, serve) => {
   const { open, call } = await serve();
   const range = open(RANGE).end(framed('RangeRequest', { limit: 24 }));
   await once(range, 'response');
@@ -109,7 +116,7 @@ testBoth('a stream outlasts any number of cancelled ones', async (t, serve) => {
   lasting.cancel();
 });
 
-testBoth('a call is answered beside 2,000 open streams', async (t, serve) => {
+longTestBoth('a call is answered beside 2,000 open streams', async (t, serve) => {
   const { open, call, codes, session } = await serve();
   const streams = Array.from({ length: 2000 }, () => open(KEEP_ALIVE));
   t.like(await call(PUT, EMPTY), { code: 0 });

@@ -1,6 +1,5 @@
 /** Much that is due at once delays nothing else. */
 
-import test from 'ava';
 import { JOB_DEFAULTS } from '../../../../api/queues.js';
 import type { Update } from '../../../../state-machine/command.js';
 import { decodeJob, encodeSchedule } from '../../../../state-machine/queues/records.js';
@@ -48,7 +47,7 @@ longTest(
   },
 );
 
-test('a follower serves no expired key, however late the sweeper is', async (t) => {
+longTest('a follower serves no expired key, however late the sweeper is', async (t) => {
   const { clock, service, update } = await start({ sweeping: false });
   for (const key of numbers(20)) await update({ op: 'set', key, value, ttlMs: 500 });
   await update({ op: 'set', key: 'stays', value });

@@ -5,6 +5,7 @@ import test from 'ava';
 import { UNTIL_CHANGE } from '../../../../server/node/scheduler.js';
 import { startCluster, type Cluster, type ClusterOptions, type TestNode } from '../../cluster.js';
 import { setOf, write } from '../../requests.js';
+import { longTest } from '../../../support/size.js';
 
 /** The interval of the sweeper, twice: to find the deadline, and as its delay. */
 const LATE_MS = 250;
@@ -55,7 +56,7 @@ test('a sleeping sweeper wakes for the end of a lease', async (t) => {
   t.is(leader.node.keyCount, 1);
 });
 
-test('a new leader takes over the deadlines that it has slept through as a follower', async (t) => {
+longTest('a new leader takes over the deadlines that it has slept through as a follower', async (t) => {
   const { cluster, leader, clock } = await startIdle();
   await setFor(cluster, leader, 'key', 2000);
   await clock.run(1000);
