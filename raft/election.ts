@@ -216,6 +216,17 @@ export function onRequestVoteResponse(state: RaftState, message: RequestVoteResp
   countVote(state, message.from, message.granted);
 }
 
+/**
+ * Ends a final transfer whose target hasn't taken over in time, as over a slow link. The followers
+ * wait for a silent leader, so this node stays out of elections for longer, or it would win again.
+ */
+export function abdicate(state: RaftState, { to, asked }: { to: NodeId; asked: boolean }): void {
+  const { id: from, term, options } = state;
+  if (!asked) state.outbox.push({ type: 'timeoutNow', from, to, term });
+  becomeFollower(state, term, undefined);
+  state.electionTick += (options.slowNodes?.ticks ?? 0) + 2 * options.electionTicks[1];
+}
+
 /** The leader asks this node to take over immediately, without a pre-vote (thesis §3.10). */
 export function onTimeoutNow(state: RaftState, message: TimeoutNow): void {
   if (state.current.role !== 'follower' || state.current.leader !== message.from) return;

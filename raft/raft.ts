@@ -7,7 +7,7 @@
 import type { MembershipChange } from '../membership/change.js';
 import { memberOf, type Configuration, type NodeId } from '../membership/configuration.js';
 import { appendToLog, committedConfiguration, compactLog, snapshotAt } from './log/configurations.js';
-import { onElectionTimeout, onOwnVoteDurable } from './election.js';
+import { abdicate, onElectionTimeout, onOwnVoteDurable } from './election.js';
 import type { Entry, Index, Position, Snapshot, Term } from './entry.js';
 import type { InstallSnapshot, Message, SnapshotChunk } from './messages.js';
 import { proposeChange, type ChangeRefusal } from './membership.js';
@@ -86,8 +86,12 @@ export class Raft {
       becomeFollower(state, state.term, undefined);
       return;
     }
-    if (current.transfer !== undefined && state.now >= current.transfer.untilTick)
-      current.transfer = undefined;
+    const expired = state.now >= (current.transfer?.untilTick ?? Infinity) ? current.transfer : undefined;
+    if (expired?.isFinal === true) {
+      abdicate(state, expired);
+      return;
+    }
+    if (expired !== undefined) current.transfer = undefined;
     const due = state.now >= state.heartbeatTick;
     if (due) {
       state.heartbeatTick = state.now + state.options.heartbeatTicks;
@@ -157,13 +161,13 @@ export class Raft {
 
   /**
    * Transfers leadership to `to`, within one maximum election timeout or not at all; proposals are
-   * refused meanwhile.
+   * refused meanwhile. With `isFinal`, this node steps down after that time in any case.
    */
-  transfer(to: NodeId): 'taken' | 'not-leader' | 'not-a-voter' {
+  transfer(to: NodeId, isFinal = false): 'taken' | 'not-leader' | 'not-a-voter' {
     const { current, configuration, now, options, id } = this.#state;
     if (current.role !== 'leader') return 'not-leader';
     if (to === id || memberOf(configuration, to)?.voter !== true) return 'not-a-voter';
-    current.transfer = { to, untilTick: now + options.electionTicks[1], asked: false };
+    current.transfer = { to, untilTick: now + options.electionTicks[1], asked: false, isFinal };
     maybeSendTimeoutNow(this.#state, current);
     return 'taken';
   }

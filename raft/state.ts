@@ -97,7 +97,9 @@ export interface LeaderState {
    */
   timeoutNowSent: boolean;
   /** Invariant: while set, proposals are refused (thesis §3.10). */
-  transfer: { readonly to: NodeId; readonly untilTick: number; asked: boolean } | undefined;
+  transfer:
+    | { readonly to: NodeId; readonly untilTick: number; readonly isFinal: boolean; asked: boolean }
+    | undefined;
 }
 
 export type RoleState =

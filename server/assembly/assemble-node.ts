@@ -5,6 +5,7 @@
  */
 
 import { OLDEST_SERVED_FORMAT } from '../../api/served-format.js';
+import type { NodeId } from '../../membership/configuration.js';
 import type { Store } from '../../store/store.js';
 import type { Backups } from '../backups/backups.js';
 import type { RaftOptions } from '../../raft/state.js';
@@ -13,6 +14,7 @@ import { HostProbes } from '../node/host-probes.js';
 import { Reclaimer } from '../node/maintenance/reclaimer.js';
 import { Node } from '../node/node.js';
 import type { NodeEvents } from '../node/options.js';
+import type { HandoverCause } from '../node/watchdog/handover.js';
 import type { Recovered } from '../../persistence/recovery.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { Snapshots } from '../../snapshot/lifecycle/snapshots.js';
@@ -122,21 +124,29 @@ function createNode(
       raft: withHostProbes(parts),
       tickMs: TICK_MS,
       pendingMax: config.limits.pendingRequests,
-      watchdog: config.raft,
+      watchdog: { ...config.raft, isEmbedded: parts.isEmbedded },
       logTime: disk.logTime.saved,
       oldestServedFormat: tuning?.oldestServedFormat ?? OLDEST_SERVED_FORMAT,
     },
     seed,
-    {
-      ...events,
-      applied,
-      slowDiskTransfer: (to, writingMs) =>
-        logger.warn(
-          { event: 'slow-disk-transfer', to, writingMs: Math.round(writingMs) },
-          `this node's disk is much slower than its followers' disks; transferring leadership to ${to}`,
-        ),
-    },
+    { ...events, applied, handedOver: (...transfer) => logHandover(logger, ...transfer) },
   );
   if (created.snapshots === undefined) throw new Error('the node has not created its snapshots');
   return { node, snapshots: created.snapshots };
+}
+
+const HANDOVER_REASONS: Readonly<Record<HandoverCause, string>> = {
+  'slow-disk': "this node's disk is much slower than its followers' disks",
+  'not-running': 'this node is not running for most of the time, as with a CPU limit or swapping',
+  'slow-link': "this node's network link has become slow, or loses packets",
+  'large-packets': "this node's network link drops large packets, as with a wrong MTU",
+};
+
+function logHandover(logger: NodeParts['logger'], to: NodeId, cause: HandoverCause, ms: number): void {
+  logger.warn(
+    cause === 'slow-disk'
+      ? { event: 'slow-disk-transfer', to, writingMs: Math.round(ms) }
+      : { event: 'stalled-leader-transfer', to, cause, delayMs: Math.round(ms) },
+    `${HANDOVER_REASONS[cause]}; transferring leadership to ${to}`,
+  );
 }

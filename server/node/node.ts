@@ -31,15 +31,15 @@ import { raftStatusOf, type RaftStatus } from './raft-status.js';
 import { ReadIndexWaiters, type ProposalOutcome, type ReadIndexOutcome } from './proposals/waiters.js';
 import { NEXT_INTERVAL, Scheduler, type Task } from './scheduler.js';
 import { Ticker } from './ticker.js';
-import { SlowDiskHandover } from './watchdog/slow-disk-handover.js';
+import { Handover } from './watchdog/handover.js';
 import { StallMeter } from './watchdog/stall-meter.js';
-import { Watchdog } from './watchdog/watchdog.js';
+import { SLOW_WRITE_TIMEOUTS, Watchdog } from './watchdog/watchdog.js';
 import { TICK_MS } from './raft-options.js';
 import { AwaitableValue } from './awaitable-value.js';
 
 export class Node implements Inbox {
   readonly store: Store;
-  readonly handover: SlowDiskHandover;
+  readonly handover: Handover;
   readonly stalls: StallMeter;
   readonly #ports: NodePorts;
   readonly #options: NodeOptions;
@@ -99,18 +99,20 @@ export class Node implements Inbox {
       drive: (action) => this.#drive(() => action(this.#core)),
       compact: (index, done) => this.#compact(index, done),
     });
-    this.stalls = new StallMeter(this.#core.state, ports.clock);
-    this.handover = new SlowDiskHandover({
-      node: this,
-      clock: ports.clock,
-      link: ports.link,
-      onTransfer: (to, writingMs) => events.slowDiskTransfer?.(to, writingMs),
-    });
+    const { clock, link } = ports;
+    const stalls = new StallMeter(
+      this.state,
+      clock,
+      SLOW_WRITE_TIMEOUTS * options.watchdog.diskStallTimeoutMs,
+    );
+    const handover = new Handover({ node: this, clock, link, stalls, onTransfer: events.handedOver });
+    this.stalls = stalls;
+    this.handover = handover;
     this.#ticker = new Ticker(options, {
       core: this.#core,
       clock: ports.clock,
-      watchdog: new Watchdog(options.watchdog, this.#core, this.handover, events),
-      stalls: this.stalls,
+      watchdog: new Watchdog(options.watchdog, { ...link, ...events, core: this.#core, handover, stalls }),
+      stalls,
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,
@@ -338,8 +340,8 @@ export class Node implements Inbox {
   }
 
   /** See `Raft.transfer`. */
-  transfer(to: NodeId): ReturnType<Raft['transfer']> {
-    return this.#drive(() => this.#core.transfer(to)) ?? 'not-leader';
+  transfer(to: NodeId, isFinal = false): ReturnType<Raft['transfer']> {
+    return this.#drive(() => this.#core.transfer(to, isFinal)) ?? 'not-leader';
   }
 
   /**
@@ -444,6 +446,7 @@ export class Node implements Inbox {
     // Start log time now. If it waited for the next tick, the time of day would need a second
     // correction.
     if (now.role === 'leader' && before.role !== 'leader') this.#logClock.run(hasLiveLeader(this.state));
+    if (now.term !== before.term) this.handover.noteElection();
     this.#status.set(now);
     this.wakeTasks();
     this.#events.changed(now, before);

@@ -126,7 +126,7 @@ function statusText({ role, leader, term }: RaftStatus): string {
 export function nodeEvents(
   options: Pick<StartOptions, 'config' | 'logger' | 'fatal'>,
   changed: NodeEvents['changed'],
-): Omit<NodeEvents, 'applied'> {
+): Omit<NodeEvents, 'applied' | 'handedOver'> {
   const { logger, fatal } = options;
   return {
     changed(now, before) {

@@ -98,6 +98,8 @@ export class Host {
    * then serves in that format, and raises none.
    */
   olderFormat: number | undefined;
+  /** Whether the node shares its process with an application, from its next start. */
+  isEmbedded = false;
   /** Its removal was requested. */
   isLeaving = false;
   /** Local milliseconds per simulated millisecond. */
@@ -341,6 +343,7 @@ export class Host {
       randomInt: (min, max) => this.#random.integer(min, max - 1),
       logger: { ...SILENT_LOGGER, warn: (fields: unknown) => this.#onWarning(fields) },
       disk: opened,
+      isEmbedded: this.isEmbedded,
       peers: peersWithoutHello({ roster, transport, control }, formatOf),
       events: this.#events(generation),
       tuning: { ...TUNING, ...(this.olderFormat !== undefined && { oldestServedFormat: 1 }) },
@@ -373,8 +376,9 @@ export class Host {
     const { journal, handovers, world } = this.#environment;
     const { lastNode } = this;
     const event = fields instanceof Object && 'event' in fields ? fields.event : undefined;
-    if (event !== 'slow-disk-transfer' || lastNode === undefined) return;
-    journal.note(`${this.id} transfers leadership because its disk is slow`);
+    const isDisk = event === 'slow-disk-transfer';
+    if ((!isDisk && event !== 'stalled-leader-transfer') || lastNode === undefined) return;
+    journal.note(`${this.id} transfers leadership because ${isDisk ? 'its disk is slow' : 'it is stalled'}`);
     this.#checked(() => handovers.checkTransfer(lastNode, world.nowMs));
   }
 

@@ -1,5 +1,5 @@
 /**
- * Checks that a cluster makes at most one slow-disk transfer in ten minutes. Permits are kept in
+ * Checks that a cluster makes at most one automatic transfer in ten minutes. Permits are kept in
  * memory, so the limit ends early if a voter that gave one restarts, or if the voters change.
  */
 
@@ -29,7 +29,7 @@ export class HandoverLimit {
     };
   }
 
-  /** Called for each `slow-disk-transfer` event. */
+  /** Called for each `slow-disk-transfer` and `stalled-leader-transfer` event. */
   checkTransfer(leader: Node, atMs: number): void {
     const last = this.#last;
     this.#last = { atMs, voters: voters(leader.configuration).join(), permits: [...this.#permits.values()] };
@@ -38,7 +38,7 @@ export class HandoverLimit {
     if (last?.voters !== this.#last.voters || !last.permits.every((isBinding) => isBinding())) return;
     invariant(
       atMs - last.atMs >= INTERVAL_MS,
-      `${leader.state.id} transferred leadership for a slow disk only ${Math.round(atMs - last.atMs)} ms after the last transfer`,
+      `${leader.state.id} handed over only ${Math.round(atMs - last.atMs)} ms after the last transfer`,
     );
   }
 }

@@ -12,20 +12,20 @@ import { isInactive, isMajority } from '../../../raft/reads.js';
 import type { Progress } from '../../../raft/replication/progress.js';
 import type { LeaderState, RaftState } from '../../../raft/state.js';
 
-/** A write is slow if it takes this many times the followers' slowest recent acknowledgement. */
-const SLOW_FACTOR = 4;
+/** A leader is slow if it waits this many times as long as its followers have recently. */
+export const SLOW_FACTOR = 4;
 /** A time counts as recent for one to two periods of this length, which is 30 to 60 s. */
 const PERIOD_TICKS = 3000;
 
 /** The maximum of the recent samples. */
-class RecentMax {
+export class RecentMax {
   #period = 0;
   #current = 0;
   #previous = 0;
 
-  add(now: number, ticks: number): void {
+  add(now: number, value: number): void {
     this.#advance(now);
-    this.#current = Math.max(this.#current, ticks);
+    this.#current = Math.max(this.#current, value);
   }
 
   get(now: number): number {

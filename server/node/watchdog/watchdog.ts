@@ -1,7 +1,7 @@
 /**
  * Detects leaders that should not lead although they send heartbeats: a slow or stalled disk
- * (hashicorp/raft 503), or a process or event loop that was blocked (etcd 13527). Such a leader
- * transfers leadership, or steps down.
+ * (hashicorp/raft 503), a process or event loop that was blocked (etcd 13527), too little CPU, or a
+ * bad link. Such a leader transfers leadership, or steps down.
  */
 
 import { successors } from '../../../raft/liveness.js';
@@ -9,14 +9,23 @@ import type { Raft } from '../../../raft/raft.js';
 import { TICK_MS } from '../raft-options.js';
 import { BlockedCommits } from './blocked-commits.js';
 import { DiskTimes } from './disk-times.js';
-import type { SlowDiskHandover } from './slow-disk-handover.js';
+import type { FitnessParts, Stall } from './fitness.js';
+import type { Handover } from './handover.js';
+import { PacketProbe } from './packet-probe.js';
+import type { StallMeter } from './stall-meter.js';
 
 /**
- * A leader hands over after one slow write, or a streak of slow writes, of these durations. Both
- * are multiples of `diskStallTimeout`, so that raising that setting tolerates slow disks too.
+ * A leader hands over after one slow write, a streak of slow writes, a level of the stall meter, or
+ * unanswered pings. All are multiples of `diskStallTimeout`, so that one setting tolerates more.
  */
-const SLOW_WRITE_TIMEOUTS = 0.4;
-const SLOW_STREAK_TIMEOUTS = 1.5;
+export const SLOW_WRITE_TIMEOUTS = 0.4;
+const SLOW_STREAK_TIMEOUTS = 0.6;
+const STALL_LEVEL_TIMEOUTS = 0.3;
+const PING_TIMEOUTS = 0.15;
+/** A ping may have to open its connection first. */
+const PING_ROUND_TRIPS = 5;
+/** A cause that stalls the leader for a smaller share of the time is ignored. */
+const MINOR_SHARE = 0.1;
 /** How long a leader waits for a follower's disk before it lets another majority try. */
 const BLOCKED_COMMIT_TIMEOUTS = 5;
 
@@ -25,32 +34,38 @@ export interface WatchdogOptions {
   readonly diskStallTimeoutMs: number;
   /** An event loop that was blocked for longer makes the node unfit to lead. */
   readonly loopStallTimeoutMs: number;
+  /** The process's CPU time includes an application's, so only the disk causes a transfer. */
+  readonly isEmbedded?: boolean | undefined;
 }
 
-/** See `NodeEvents.unfit`. */
-type OnUnfit = (why: string | undefined) => void;
+export interface WatchdogParts extends Pick<FitnessParts, 'ping'> {
+  readonly core: Raft;
+  readonly handover: Handover;
+  readonly stalls: StallMeter;
+  /** See `NodeEvents.unfit`. */
+  readonly unfit: (why: string | undefined) => void;
+}
 
 export class Watchdog {
   readonly #options: WatchdogOptions;
   readonly #core: Raft;
-  readonly #unfit: OnUnfit;
-  readonly #handover: SlowDiskHandover;
+  readonly #unfit: WatchdogParts['unfit'];
+  readonly #handover: Handover;
+  readonly #stalls: StallMeter;
+  readonly #probe: PacketProbe;
   readonly #times: DiskTimes;
   readonly #blockedCommits: BlockedCommits;
   #isStalled = false;
   /** A transfer was requested since the disk stalled. */
   #handedOver = false;
 
-  constructor(
-    options: WatchdogOptions,
-    core: Raft,
-    handover: SlowDiskHandover,
-    { unfit }: { readonly unfit: OnUnfit },
-  ) {
+  constructor(options: WatchdogOptions, { core, handover, stalls, ping, unfit }: WatchdogParts) {
     this.#options = options;
     this.#core = core;
     this.#unfit = unfit;
     this.#handover = handover;
+    this.#stalls = stalls;
+    this.#probe = new PacketProbe({ state: core.state, ping });
     this.#times = new DiskTimes(core.state);
     const blockedTicks = (BLOCKED_COMMIT_TIMEOUTS * options.diskStallTimeoutMs) / TICK_MS;
     this.#blockedCommits = new BlockedCommits(core.state, blockedTicks);
@@ -84,12 +99,28 @@ export class Watchdog {
     if (current.role !== 'leader' || current.transfer !== undefined) return;
     if (isStalled) this.#leaveStalledDisk(writingMs);
     else this.#checkSlowDisk(writingMs);
+    if (this.#options.isEmbedded !== true) this.#checkStalls();
   }
 
   #checkSlowDisk(writingMs: number): void {
     const ticks = this.#options.diskStallTimeoutMs / TICK_MS;
     if (this.#times.isSlowerThanFollowers(SLOW_WRITE_TIMEOUTS * ticks, SLOW_STREAK_TIMEOUTS * ticks))
       void this.#handover.request(this.#times.listFasterVoters(), writingMs);
+  }
+
+  #checkStalls(): void {
+    const { diskStallTimeoutMs } = this.#options;
+    const { recent, levelMs, lateTick, fastestRoundMs } = this.#stalls;
+    const request = (cause: Stall['cause'], delayMs: number): void => {
+      const cores = recent.notRunning > MINOR_SHARE ? recent.cores : 0;
+      void this.#handover.request(successors(this.#core.state), delayMs, { cause, delayMs, cores });
+    };
+    const pingMs = PING_TIMEOUTS * diskStallTimeoutMs + PING_ROUND_TRIPS * fastestRoundMs;
+    // A lossy link delays some pings too, but not because of their size.
+    if (pingMs < Infinity && this.#probe.check(pingMs, lateTick) && recent.majority < MINOR_SHARE)
+      request('large-packets', pingMs);
+    if (levelMs >= STALL_LEVEL_TIMEOUTS * diskStallTimeoutMs)
+      request(recent.notRunning > recent.majority ? 'not-running' : 'slow-link', recent.delayMs);
   }
 
   #leaveStalledDisk(writingMs: number): void {

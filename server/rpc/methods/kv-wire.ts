@@ -10,6 +10,7 @@ import { decodeResult, encodeResult } from '../../../state-machine/codec/results
 import { compileSchema } from '../../common/compile-schema.js';
 import { dataSchema } from './entries-wire.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
+import { STALL_CAUSES } from '../../node/watchdog/fitness.js';
 
 export const KV_METHODS = Object.freeze({
   propose: 'kv.propose',
@@ -19,6 +20,7 @@ export const KV_METHODS = Object.freeze({
   floor: 'kv.floor',
   time: 'kv.time',
   handover: 'kv.handover',
+  ping: 'kv.ping',
   workers: 'kv.workers',
 });
 
@@ -92,6 +94,10 @@ export const kvShapes = {
     timeoutMs,
   },
   readIndex: { lease: z.boolean(), timeoutMs, term: index.optional() },
+  handover: {
+    stall: z.object({ cause: z.enum(STALL_CAUSES), delayMs: z.number(), cores: z.number() }).optional(),
+  },
+  ping: { padding: z.string() },
   load: { tenant: z.string().optional() },
   workers: { queues: z.array(z.string()).max(JOBS_MAX), limit: index.max(JOBS_MAX) },
 } as const;

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { Random } from '../../../apps/testing/random.js';
-import { HANDOVER_INTERVAL_MS, SlowDiskHandover } from '../../../server/node/watchdog/slow-disk-handover.js';
+import { HANDOVER_INTERVAL_MS, Handover } from '../../../server/node/watchdog/handover.js';
 import { logFailingElections } from '../../../server/startup/status-log.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { ended, read, setOf, write } from '../requests.js';
@@ -162,7 +162,7 @@ longTest('a leader hands over at its next attempt if only one follower permitted
 
 test('a node permits one handover in ten minutes', (t) => {
   let nowMs = 0;
-  const handover = new SlowDiskHandover({ clock: { nowMs: () => nowMs } } as never);
+  const handover = new Handover({ clock: { nowMs: () => nowMs } } as never);
   const answers = [0, 1, HANDOVER_INTERVAL_MS - 1, HANDOVER_INTERVAL_MS].map((atMs, term) => {
     nowMs = atMs;
     return handover.permit(term);

@@ -17,7 +17,7 @@ const FAULTS: readonly Omit<Mutant, 'workload'>[] = [
   },
   {
     name: 'handovers-unlimited',
-    breaks: 'a cluster makes at most one slow-disk transfer in ten minutes',
+    breaks: 'a cluster makes at most one automatic transfer in ten minutes',
     original: 'export const HANDOVER_INTERVAL_MS = 10 *',
     replacement: 'export const HANDOVER_INTERVAL_MS = 0 *',
   },

@@ -18,12 +18,14 @@ export interface LoadOptions {
   /** The time between two writes. */
   readonly everyMs?: number;
   readonly slowNodeTimeoutMs?: number;
+  readonly isEmbedded?: boolean;
 }
 
 export async function startLoadedCluster(options: LoadOptions = {}): Promise<LoadedCluster> {
-  const { nodes = 3, seed = 1, everyMs = 100, slowNodeTimeoutMs = 'auto' } = options;
+  const { nodes = 3, seed = 1, everyMs = 100, slowNodeTimeoutMs = 'auto', isEmbedded = false } = options;
   const scene = new Scene(new Random(seed), { nodes, syncMsMax: 1, slowNodeTimeoutMs });
   const { cluster } = scene;
+  for (const host of cluster.hostList) host.isEmbedded = isEmbedded;
   await scene.start();
   for (const host of cluster.hostList) setSyncTime(host, 1);
   await scene.requireProgress(cluster.hostList);

@@ -1,0 +1,228 @@
+/** Which faults make a leader hand over, and which must not. */
+
+import type { Host } from '../../../../apps/testing/cluster/host.js';
+import { Random } from '../../../../apps/testing/random.js';
+import type { HandoverCause } from '../../../../server/node/watchdog/handover.js';
+import { invalidParams, RPC_CODES, RpcError } from '../../../../server/rpc/connection/errors.js';
+import { longTest, tableTest } from '../../../support/size.js';
+import type { Operation } from '../../linearizability/history.js';
+import { setSyncTime } from '../liveness/scene.js';
+import { acknowledged, finish, leaderOf, pass, until } from '../scripted-run.js';
+import { Client } from '../workload/client.js';
+import { overload, startLoadedCluster, type LoadedCluster, type LoadOptions } from './loaded-cluster.js';
+
+type Inject = (scene: LoadedCluster) => unknown;
+
+function limitCpu({ processor }: Host, cores: number): void {
+  processor.taskMs = 0.3;
+  processor.cores = cores;
+}
+
+function repeat({ cluster }: LoadedCluster, everyMs: number, fault: () => void): void {
+  const strike = (): void => {
+    fault();
+    cluster.world.after(everyMs, strike);
+  };
+  strike();
+}
+
+const SICK_LEADERS: Record<string, [cause: HandoverCause, withinMs: number, inject: Inject]> = {
+  swaps: ['not-running', 2500, ({ leader }) => leader.processor.dutyCycle(100, 700)],
+  'runs for a tenth of the time': ['not-running', 2500, ({ leader }) => leader.processor.dutyCycle(10, 90)],
+  'is busy with a tenth of a core': [
+    'not-running',
+    2500,
+    ({ cluster, leader }) => {
+      for (const host of cluster.hostList) limitCpu(host, host === leader ? 0.1 : 1);
+      overload(leader, 1);
+    },
+  ],
+  'gets 100 ms of delay': [
+    'slow-link',
+    2200,
+    ({ cluster, leader }) => cluster.network.degradeLink(leader.id, { delayMs: 100 }),
+  ],
+  'gets 200 ms of delay': [
+    'slow-link',
+    3500,
+    ({ cluster, leader }) => cluster.network.degradeLink(leader.id, { delayMs: 200 }),
+  ],
+  'loses a fifth of its packets': [
+    'slow-link',
+    6000,
+    ({ cluster, leader }) => cluster.network.degradeLink(leader.id, { loss: 0.2 }),
+  ],
+  'loses its large packets': [
+    'large-packets',
+    2000,
+    ({ cluster, leader }) => cluster.network.degradeLink(leader.id, { bytesMax: 1400 }),
+  ],
+  'needs 500 ms for a sync': ['slow-disk', 1400, ({ leader }) => setSyncTime(leader, 500)],
+};
+
+for (const nodes of [3, 5])
+  for (const [name, [cause, withinMs, inject]] of Object.entries(SICK_LEADERS))
+    tableTest(`a leader of ${nodes} that ${name} is replaced within ${withinMs} ms`, async (t) => {
+      const scene = await startLoadedCluster({ nodes });
+      const { cluster, leader, followers } = scene;
+      const { term } = leader.node!.state;
+      inject(scene);
+      const tookMs = await until(cluster, 'a new leader', 3 * withinMs, () =>
+        followers.includes(cluster.leader()!),
+      );
+      t.true(tookMs <= withinMs, `it took ${tookMs} ms`);
+      t.is(cluster.handovers.transfers, 1);
+      const { state, handover } = leaderOf(cluster).node!;
+      t.is(state.term, term + 1);
+      t.like(handover.last, { from: leader.id, cause });
+    });
+
+const HARMLESS: Record<string, Inject | [LoadOptions, Inject]> = {
+  'the leader is overloaded': ({ leader }) => overload(leader, 60),
+  'the leader is so overloaded that pings time out': ({ leader }) => overload(leader, 400),
+  'the leader was always far away': async ({ cluster, leader, followers }) => {
+    const far = followers[0]!;
+    cluster.network.degradeLink(far.id, { delayMs: 50 });
+    await pass(cluster, 500);
+    leader.node!.transfer(far.id);
+    await until(cluster, 'the far leader', 2000, () => cluster.leader() === far);
+  },
+  'all nodes have the same CPU limit': ({ cluster, leader }) => {
+    for (const host of cluster.hostList) limitCpu(host, 0.1);
+    overload(leader, 1);
+  },
+  'the nodes share busy cores': ({ cluster, leader }) => {
+    for (const host of cluster.hostList) limitCpu(host, 0.25);
+    overload(leader, 30);
+  },
+  'all nodes swap': ({ cluster }) =>
+    cluster.hostList.forEach(({ processor }) => processor.dutyCycle(100, 700)),
+  'the followers are paused almost as much': ({ leader, followers }) => {
+    leader.processor.dutyCycle(50, 250);
+    for (const { processor } of followers) processor.dutyCycle(200, 200);
+  },
+  'the followers swap': ({ followers }) =>
+    followers.forEach(({ processor }) => processor.dutyCycle(100, 700)),
+  'all links become slow': ({ cluster }) =>
+    cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { delayMs: 100 })),
+  'all links lose packets': ({ cluster }) =>
+    cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { loss: 0.1 })),
+  'all links drop large packets': ({ cluster }) =>
+    cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { bytesMax: 1400 })),
+  "a follower's link drops large packets": [
+    { nodes: 5 },
+    ({ cluster, followers }) => cluster.network.degradeLink(followers[0]!.id, { bytesMax: 1400 }),
+  ],
+  'the leader freezes for 0.8 s in every 2.3 s': (scene) =>
+    repeat(scene, 2300, () => scene.leader.pause(800)),
+  'the leader freezes once, for less than its followers wait': [
+    { slowNodeTimeoutMs: 3000 },
+    ({ leader }) => leader.pause(1900),
+  ],
+  'a fault of all nodes ends for the leader last': async ({ cluster, leader, followers }) => {
+    for (const { processor } of cluster.hostList) processor.dutyCycle(10, 90);
+    await pass(cluster, 11_500);
+    for (const { processor } of followers) processor.repair();
+    await pass(cluster, 1000);
+    leader.processor.repair();
+  },
+  'the leader is embedded in an application': [
+    { isEmbedded: true },
+    ({ leader }) => leader.processor.dutyCycle(10, 90),
+  ],
+};
+
+for (const [name, row] of Object.entries(HARMLESS))
+  longTest(`no leader hands over if ${name}`, async (t) => {
+    const [options, inject] = Array.isArray(row) ? row : [{}, row];
+    const scene = await startLoadedCluster({ ...options, everyMs: 250 });
+    const { cluster } = scene;
+    await inject(scene);
+    const { term } = leaderOf(cluster).node!.state;
+    // Long enough for the second request after a refusal.
+    await pass(cluster, 14_000);
+    t.is(cluster.handovers.transfers, 0);
+    t.is(leaderOf(cluster).node!.state.term, term);
+  });
+
+longTest('the limit of one transfer in ten minutes holds for all causes together', async (t) => {
+  const { cluster, leader } = await startLoadedCluster({ everyMs: 500 });
+  setSyncTime(leader, 900);
+  await until(cluster, 'a transfer', 3000, () => ![leader, undefined].includes(cluster.leader()));
+  setSyncTime(leader, 1);
+  // The followers must forget the slow disk, or they would refuse for that reason.
+  await pass(cluster, 65_000);
+  const second = leaderOf(cluster);
+  second.processor.dutyCycle(10, 90);
+  await pass(cluster, 5000);
+  t.is(cluster.leader(), second);
+});
+
+longTest('an embedded leader still hands over for its disk', async (t) => {
+  const { cluster, leader } = await startLoadedCluster({ isEmbedded: true });
+  setSyncTime(leader, 500);
+  await pass(cluster, 1500);
+  t.is(cluster.handovers.transfers, 1);
+});
+
+longTest('a slow disk causes a transfer even if it is idle for most of the time', async (t) => {
+  const { cluster, leader } = await startLoadedCluster({ everyMs: 1000 });
+  setSyncTime(leader, 200);
+  await t.notThrowsAsync(until(cluster, 'a transfer', 15_000, () => cluster.handovers.transfers === 1));
+});
+
+/** Makes the node reject what a node of 0.18.0 doesn't know. */
+function imitatePreviousRelease(host: Host): void {
+  host.arrive(({ methods }) => {
+    const handover = methods['kv.handover']!;
+    Object.assign(methods, {
+      'kv.ping': () => Promise.reject(new RpcError('Method not found', RPC_CODES.methodNotFound)),
+      'kv.handover': (params: { stall?: object }, context: never) => {
+        if (params.stall !== undefined) throw invalidParams('stall', 'is not a known field');
+        return handover(params, context);
+      },
+    });
+  });
+}
+
+longTest(
+  'followers of the previous release permit a transfer for a disk, and for nothing else',
+  async (t) => {
+    const { cluster, leader, followers } = await startLoadedCluster();
+    followers.forEach(imitatePreviousRelease);
+    leader.processor.dutyCycle(10, 90);
+    await pass(cluster, 4000);
+    t.is(cluster.handovers.transfers, 0);
+    leader.processor.repair();
+    setSyncTime(leader, 900);
+    await pass(cluster, 1200);
+    t.is(cluster.handovers.transfers, 1);
+  },
+);
+
+for (const [name, [, withinMs, inject]] of Object.entries(SICK_LEADERS))
+  longTest(`lease reads stay linearizable while a leader that ${name} hands over`, async (t) => {
+    const scene = await startLoadedCluster({ seed: 2 });
+    const { cluster } = scene;
+    const history: Operation[] = [];
+    const clients = ['c1', 'c2', 'c3'].map(
+      (id, at) =>
+        new Client(id, {
+          world: cluster.world,
+          network: cluster.network,
+          hosts: cluster.hostList,
+          random: new Random(at),
+          history,
+          pace: { requestTimeoutMs: 500, thinkMs: 30, leaseShare: 0.9 },
+          blobShare: 0,
+          oracle: cluster.oracle,
+          fail: (error) => cluster.fail(error),
+        }),
+    );
+    for (const client of clients) client.start();
+    inject(scene);
+    await until(cluster, 'a transfer', 3 * withinMs, () => cluster.handovers.transfers === 1);
+    await pass(cluster, 1500);
+    t.notThrows(() => finish({ cluster, history, clients, asked: [] }));
+    t.true(acknowledged(history) > 10);
+  });
