@@ -8,7 +8,6 @@ import type { TestFn } from 'ava';
 import { createAead } from '../../../persistence/encryption/aead.js';
 import { encryptedEngine } from '../../../persistence/encryption/encrypted-engine.js';
 import type { Engine, EngineDatabase, Operation, RowRange } from '../../../persistence/engine/engine.js';
-import { tableTest } from '../size.js';
 
 const HOLDER = path.join(import.meta.dirname, 'engine-holder.js');
 
@@ -176,7 +175,7 @@ export function engineContract(test: TestFn, contract: EngineContract): void {
     }),
   );
 
-  tableTest(name('a directory in use by another process is refused, until that one has ended'), (t) =>
+  test(name('a directory in use by another process is refused, until that one has ended'), (t) =>
     inTemporaryDirectory(async (directory) => {
       const holder = fork(HOLDER, [engine.name, directory, key]);
       const dead = once(holder, 'exit');
