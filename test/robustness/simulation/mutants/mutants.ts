@@ -18,6 +18,7 @@ import { MEMBER_MUTANTS } from './members.js';
 import { PLAN_MUTANTS } from './plans.js';
 import { QUEUE_MUTANTS } from './queues.js';
 import { QUOTA_MUTANTS } from './quotas.js';
+import { REVISION_MUTANTS } from './revisions.js';
 import { RIGHTS_MUTANTS } from './rights.js';
 import { SDK_MUTANTS } from './sdk.js';
 import { SERVER_MUTANTS } from './server.js';
@@ -51,6 +52,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...HISTORY_MUTANTS,
   ...KEPT_MUTANTS,
   ...EXPIRY_MUTANTS,
+  ...REVISION_MUTANTS,
   ...PLAN_MUTANTS,
   ...LOCK_MUTANTS,
   ...LIMIT_MUTANTS,

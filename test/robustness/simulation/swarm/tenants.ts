@@ -82,6 +82,8 @@ export class Tenant {
 export class Tenants {
   /** The client of the operator. */
   readonly admin: KVClient;
+  /** Starts further processes with the operator's rights. */
+  readonly operator: Tenant;
   /** Those that the seed has drawn; 0 stands for none. */
   readonly limits: Limits;
   /** By name. All are kept: a client that is garbage-collected stops its timers. */
@@ -107,6 +109,7 @@ export class Tenants {
     // The operator has the default options, and none of its messages is late.
     const admin = new Tenant('admin', { ...parts, options: {}, ended: AbortSignal.abort() });
     if (plan.has('users')) admin.token = ADMIN_TOKEN;
+    this.operator = admin;
     this.admin = admin.connect('admin').kv;
     this.limits = {
       operationsPerSecond: plan.find('operations-limit')?.choose('perSecond', [10, 10, 10, 100, 100]) ?? 0,

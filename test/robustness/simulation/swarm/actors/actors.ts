@@ -10,6 +10,7 @@ import { editors } from './editors.js';
 import { eraser } from './eraser.js';
 import { etcd } from './etcd.js';
 import { etcdWatcher } from './etcd-watcher.js';
+import { expiries } from './expiries/expiries.js';
 import { guest } from './guest.js';
 import { holder } from './holder.js';
 import { keys } from './keys.js';
@@ -78,4 +79,5 @@ export const ACTORS: readonly Actor[] = [
   services,
   shards,
   eraser,
+  expiries,
 ];

@@ -54,9 +54,7 @@ function checkPlan(context: ActorContext, { value = '', revision }: Change): voi
     .versions(`${context.prefix}leader`)
     .find((one) => one.revision > token && one.value === undefined);
   invariant(revision < (end?.revision ?? Infinity), `a deposed leader has written: at ${revision}`);
-  // A member that has expired counts as missing before its deletion is in the log.
-  const isExpiring = (member: string): boolean => member.endsWith('brief') && !members.includes(member);
-  const stored = listMembers(context, revision).filter((member) => !isExpiring(member));
+  const stored = listMembers(context, revision);
   const expected = (reverse ? stored.toReversed() : stored).slice(0, limit);
   invariant(
     members.join() === expected.join(),
@@ -71,7 +69,7 @@ async function changeMember(context: ActorContext): Promise<void> {
   const change = random.pick<Parameters<typeof context.call<unknown>>[1]>([
     (options) => kv.set(key, context.nextValue(), options),
     (options) => kv.set(key, context.nextValue(), options),
-    (options) => kv.set(key, `${context.nextValue()}-brief`, { ...options, ttlMs: 100 }),
+    (options) => kv.set(key, context.nextValue(), { ...options, ttlMs: 100 }),
     (options) => kv.delete(key, options),
     (options) => kv.deletePrefix(key, { ...options, allowOverlap: true }),
   ]);
