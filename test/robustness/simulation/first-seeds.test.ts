@@ -8,7 +8,8 @@ testSeeds(1, bySize({ short: 3, long: 10 }));
 
 test.serial('programs that use many features at once get what they were promised', async (t) => {
   let acknowledged = 0;
-  for (let seed = 1; seed <= bySize({ short: 1, long: 6 }); seed += 1) {
+  // Seed 9 draws many features for a short run on one node, so it is cheap.
+  for (const seed of bySize({ short: [9], long: [1, 2, 3, 4, 5, 6, 9] })) {
     try {
       acknowledged += (await simulate({ seed, workload: 'swarm' })).acknowledged;
     } catch (error) {
