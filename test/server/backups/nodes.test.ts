@@ -98,6 +98,8 @@ test('backups are encrypted, have the last write before a stop, and refuse a sec
   const { nodes, target } = await startCluster(t, 1, {}, { storage: { encryption: { keyFile } } });
   t.like(await get(nodes[0]!, '/backups'), { isEncrypted: true });
   const last = await set(nodes[0]!, 'last', 'before the stop');
+  t.is(await readMetric(nodes[0]!, 'kv_backup_interval_seconds'), 24 * 3600);
+  t.true((await readMetric(nodes[0]!, 'kv_backup_age_seconds')) < 3600);
   await nodes[0]!.stop();
   const current = wrappingKey(key);
   const names = await listNames(target);
