@@ -11,7 +11,7 @@ test('an import reads pauseTtl as spreadsheets write it, and only with ttlMs', (
   const parse = (fields: object) => parseEntry(JSON.stringify({ key: 'a', value: '', ...fields }));
   for (const pauseTtl of [true, 'TRUE', 1, '1.0']) t.true(parse({ ttlMs: 5, pauseTtl }).pauseTtl);
   for (const pauseTtl of [false, 'False', 0, '', null]) t.is(parse({ pauseTtl }).pauseTtl, undefined);
-  t.throws(() => parse({ ttlMs: 5, pauseTtl: 'soon' }), { message: /must be true or false/ });
+  t.throws(() => parse({ ttlMs: 5, pauseTtl: 'soon' }), { message: /must be true, false, 1 or 0/ });
   for (const expiry of [{}, { ttlMs: 5, expiresAt: 2e12 }])
     t.throws(() => parse({ ...expiry, pauseTtl: true }), { message: /requires "ttlMs"/ });
 });
