@@ -69,7 +69,7 @@ test('another format, and an invalid identity, are refused', (t) =>
     await openIdentity(dataDir, NODE1);
     const made = JSON.parse(await readFile(file, 'utf8')) as object;
     const cases: [unknown, StorageFault, RegExp][] = [
-      [{ formatVersion: 16, anything: true }, 'unusable', /format 16, .* up to 15/],
+      [{ formatVersion: 17, anything: true }, 'unusable', /format 17, .* up to 16/],
       [{ formatVersion: 2, anything: true }, 'unusable', /format 2, but the oldest .* is 3: .*kv export/],
       [{ ...made, formatVersion: 0 }, 'damaged', /formatVersion/],
       [{ ...made, incarnation: undefined }, 'damaged', /incarnation/],

@@ -117,7 +117,8 @@ export class ModelNode {
 
   #page({ from: { seen, n = 0 }, withPrevious, group }: PageRequest): EventPage {
     this.pageReads += 1;
-    if (this.#isInstalling) return { status: 'complete', events: [], end: { seen: this.appliedIndex } };
+    if (this.#isInstalling)
+      return { status: 'complete', events: [], erasedKeys: [], end: { seen: this.appliedIndex } };
     if (seen < this.floor)
       return { status: 'compacted', oldest: this.floor + 1, oldestEtcdRevision: (this.floor + 1) * 1024 };
     const later = this.events.filter(
@@ -135,7 +136,7 @@ export class ModelNode {
         };
       });
     const end = next === undefined ? { seen: this.appliedIndex } : { seen: next.revision - 1, n: next.n - 1 };
-    return { status: 'complete', events, end };
+    return { status: 'complete', events, erasedKeys: [], end };
   }
 
   #blobs(records: readonly (Buffer | undefined)[]): ReadonlyMap<Row, Buffer | undefined> {
