@@ -331,7 +331,7 @@ test('events that sync has passed do not take the mirror back', async (t) => {
   t.deepEqual(await nextChanges(mirror), [{ type: 'put', key: 'd', value: '1' }]);
 });
 
-/** What a request for progress gets from a node that refuses it, and from one without the stream. */
+/** The answers of a node that refuses a request for progress, and of one without the stream. */
 const REFUSALS = {
   'a refusal': problem('bad-request'),
   'a proxy that spreads requests': ok({ accepted: false, refused: [] }),
