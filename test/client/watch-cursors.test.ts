@@ -114,7 +114,7 @@ test('a saved cursor with a raw key resumes after that key', async (t) => {
   const { cursor } = await takeFirst(kv.watch({ prefix: '' }, { initial: true }));
   const [position] = /^[^:]+:\d+\.0/.exec(cursor)!;
   for (const [at, key] of ODD_KEYS.slice(0, -1).entries())
-    t.is((await takeFirst(kv.watch({ prefix: '' }, { after: `${position}.${key}` }))).key, ODD_KEYS[at + 1]);
+    t.is((await takeFirst(kv.watch({ prefix: '' }, { after: `${position}.${key}` }))).key, ODD_KEYS[at + 1]!);
 });
 
 test('progress never leads back to a change, if a node stops within its revision', async (t) => {
