@@ -9,6 +9,7 @@ export async function sendFeed(kv, request, response) {
   const closed = new AbortController();
   const { signal } = closed;
   response.on('close', () => closed.abort());
+  response.setHeader('x-accel-buffering', 'no'); // Otherwise nginx holds the events back.
   response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
   let after = request.headers['last-event-id'];
   for (;;) {

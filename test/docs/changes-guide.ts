@@ -14,6 +14,9 @@ import { blocksOf, readPage } from './blocks.js';
 
 export const GUIDE = 'docs/applications/changes.md';
 export const EXAMPLE_FILES = ['presence', 'outage-counter', 'feed'].map((name) => `examples/${name}.mjs`);
+export const FEED_SCRIPT = blocksOf(readPage(GUIDE)).find(({ text }) =>
+  text.includes('new EventSource'),
+)!.text;
 
 interface Examples {
   readonly report: (kv: KVClient, id: string, ttlMs?: number) => Promise<unknown>;
@@ -51,12 +54,11 @@ export async function openBrowser(t: Scope, kv: KVClient) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close().closeAllConnections());
   const source: { onmessage?: (message: { readonly data: string }) => void } = {};
-  const script = blocksOf(readPage(GUIDE)).find(({ text }) => text.includes('new EventSource'))!.text;
   const EventSource = function () {
     return source;
   };
   const browser = {
-    outages: runInNewContext(`${script}; outages`, { EventSource, Map }) as Map<string, string>,
+    outages: runInNewContext(`${FEED_SCRIPT}; outages`, { EventSource, Map }) as Map<string, string>,
     messages: [] as unknown[],
     lastEventId: undefined as string | undefined,
     disconnect: () => server.closeAllConnections(),

@@ -1,22 +1,18 @@
 /** The manual's nginx configuration, on the machine of the programs behind it. */
 
-import { writeFileSync } from 'node:fs';
-import path from 'node:path';
-import { blocksOf, readPage } from '../../docs/blocks.js';
 import { needs, program } from '../../support/needs.js';
 import { WAIT_MS } from '../../support/wait-for.js';
 import { BROWSER, launch, pageOf } from '../console/browser.js';
 import { NAMESPACES, Network } from '../helm/network.js';
+import { PROXY_GUIDE, STORE_LOCATION, configureNginx } from '../nginx/nginx.js';
 import { GATEWAY, MANAGER, Machine, SERVER } from './machine.js';
 
 const test = needs(NAMESPACES, program('curl'), program('nginx'), BROWSER).serial;
 
-const PAGE = readPage('docs/operations/console.md');
-const EXAMPLE = blocksOf(PAGE).find(({ text }) => text.startsWith('location /store/'))!.text;
-const TOKEN_LINE = /`(proxy_set_header Authorization .*?)`/.exec(PAGE)![1]!;
+const TOKEN_LINE = /`(proxy_set_header Authorization .*?)`/.exec(PROXY_GUIDE)![1]!;
 /** The header that many guides to nginx set instead. */
 const REAL_IP = 'X-Real-IP $remote_addr';
-const WITH_REAL_IP = EXAMPLE.replace(/X-Forwarded-For [^;]*/, REAL_IP);
+const WITH_REAL_IP = STORE_LOCATION.replace(/X-Forwarded-For [^;]*/, REAL_IP);
 
 const NODE = [SERVER, '--id', 'n1', '--listen', '127.0.0.1:8080'];
 const SET = { method: 'POST', body: '{"key":"k","value":"v"}' };
@@ -24,16 +20,7 @@ const TOKEN = 'root-0123456789abc';
 
 /** @param servers the directives of each server, by the rest of its `listen` directive */
 async function startNginx(machine: Machine, servers: Readonly<Record<string, string>>): Promise<void> {
-  const config = [
-    // With a single process, no worker outlives the test.
-    'daemon off; master_process off; pid nginx.pid; events {}',
-    'http { access_log off;',
-    ...['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`),
-    ...Object.entries(servers).map(([listen, directives]) => `server { listen ${listen}; ${directives} }`),
-    '}',
-  ];
-  writeFileSync(path.join(machine.folder, 'nginx.conf'), config.join('\n'));
-  const nginx = machine.startProgram(['nginx', '-p', machine.folder, '-c', 'nginx.conf', '-e', 'stderr']);
+  const nginx = machine.startProgram(configureNginx(machine.folder, servers));
   const isReady = async () => (await machine.ask(80, '/store/readyz')).status === 200;
   await nginx.waitUntil('it reaches the node', isReady, WAIT_MS);
 }
@@ -48,10 +35,10 @@ test('behind nginx, no program without credentials serves another machine', asyn
   ]);
   const toEach = (block: string): string =>
     Object.entries({ store: 8080, gateway: 8000, manager: 7090, etcd: 2379 })
-      .map(([name, port]) => block.replace('store', name).replace('8080', String(port)))
+      .map(([name, port]) => block.replaceAll('store', name).replace('8080', String(port)))
       .join('\n');
   await startNginx(machine, {
-    80: toEach(EXAMPLE),
+    80: toEach(STORE_LOCATION),
     81: toEach(WITH_REAL_IP),
     '82 http2': `location / { grpc_pass 127.0.0.1:2379; grpc_set_header ${REAL_IP}; }`,
   });
@@ -83,8 +70,8 @@ test("behind nginx, another machine uses the console with its own token or the p
   const machine = new Machine(t, new Network(t));
   const auth = { peerSecret: 'peers-0123456789', clients: [{ name: 'root', token: TOKEN, rights: 'admin' }] };
   machine.start([...NODE, ...machine.configure({ auth })]);
-  const withToken = EXAMPLE.replace('}', `${TOKEN_LINE.replace('TOKEN', TOKEN)}; }`);
-  await startNginx(machine, { 80: EXAMPLE, 81: EXAMPLE, 82: withToken });
+  const withToken = STORE_LOCATION.replace(/}$/, `${TOKEN_LINE.replace('TOKEN', TOKEN)}; }`);
+  await startNginx(machine, { 80: STORE_LOCATION, 81: STORE_LOCATION, 82: withToken });
   const browser = await launch();
   t.teardown(() => browser.close());
   const page = await pageOf(t, browser);
