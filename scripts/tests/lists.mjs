@@ -51,6 +51,8 @@ export const LONG = [
   'mistakes',
   // Callers on other machines.
   'protected-mode',
+  // Programs in other languages, and their proxies.
+  ...['python-client', 'nginx'],
   // What people see.
   ...['manual', 'console', 'terminal', 'kept-changes', 'configuration'],
   // The answers of etcd, and of BullMQ on Valkey.

@@ -15,7 +15,10 @@ needs(program('python3'))('the worker in Python runs jobs of the SDK, through a 
   const queue = kv.queue('factors', { keepResultMs: '1h', backoffMs: '1h' });
   const leader = await cluster.leader();
   const env = { ...process.env, KV_ENDPOINTS: [cluster.addresses(leader).http, ...cluster.urls].join() };
-  const worker = spawn('python3', ['examples/worker.py'], { env, stdio: ['ignore', 'ignore', 'inherit'] });
+  const worker = spawn('python3', ['-B', 'examples/worker.py'], {
+    env,
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
   const closed = once(worker, 'close');
   t.teardown(() => (worker.kill('SIGKILL'), closed));
 
