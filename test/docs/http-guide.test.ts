@@ -1,4 +1,4 @@
-/** The recipes of the HTTP guide, taken from its page, in the failures that they are written for. */
+/** The recipes of the HTTP guide, from its page, in the failures that they are written for. */
 
 import test from 'ava';
 import { postJson, startNode } from '../server/http/harness.js';
