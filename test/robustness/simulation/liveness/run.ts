@@ -51,7 +51,7 @@ export async function simulateLiveness(
     operations: scene.operations + history.length,
     acknowledged: scene.acknowledged + acknowledged(history),
     faults: journal.faults,
-    cases: new Map([['slow-disk transfers', cluster.handovers.transfers]]),
+    cases: new Map([['automatic transfers', cluster.handovers.transfers]]),
     digest: journal.digest,
   };
 }

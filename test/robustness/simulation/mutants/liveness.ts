@@ -1,4 +1,4 @@
-/** Mutants of elections and handovers on slow disks. */
+/** Mutants of elections on slow disks, and of handovers. */
 
 import type { Mutant } from './mutants.js';
 
@@ -23,7 +23,14 @@ const FAULTS: readonly Omit<Mutant, 'workload'>[] = [
   },
 ];
 
-export const LIVENESS_MUTANTS: readonly Mutant[] = FAULTS.map((fault) => ({
-  ...fault,
-  workload: 'liveness',
-}));
+export const LIVENESS_MUTANTS: readonly Mutant[] = [
+  ...FAULTS.map((fault) => ({ ...fault, workload: 'liveness' as const })),
+  {
+    name: 'stall-handovers-unlimited',
+    breaks: 'the limit of one transfer in ten minutes covers stalled leaders too',
+    original: 'return term !== this.#permittedTerm && sinceMs < HANDOVER_INTERVAL_MS;',
+    replacement: 'return false;',
+    workload: 'swarm',
+    features: ['sick-leaders', 'host-probes'],
+  },
+];

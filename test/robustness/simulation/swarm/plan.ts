@@ -29,6 +29,7 @@ const SETTINGS = {
   snapshots: 0.6,
   'lasting-outage': 0.6,
   'host-probes': 1.5,
+  'sick-leaders': 0.6,
 } as const;
 
 export type Setting = keyof typeof SETTINGS;

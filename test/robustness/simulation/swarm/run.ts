@@ -24,6 +24,7 @@ import { checkExpiries, findLeftovers } from './checks/leftovers.js';
 import { Outages } from './checks/outages.js';
 import { Draws, Plan } from './plan.js';
 import { Servers } from './servers/servers.js';
+import { scheduleSickLeaders } from './sick-leaders.js';
 import { drainTicks, withSimulatedGlobals } from './simulated-globals.js';
 import { Tenants } from './tenants.js';
 
@@ -144,7 +145,8 @@ async function run(swarm: Swarm, faults: readonly Fault[], ended: AbortControlle
   const running = startActors(swarm);
   outages.watch();
   const endMs = world.nowMs + plan.activeMs;
-  await cluster.run(scheduleFaults(swarm, faults), undefined, drainTicks);
+  const healedMs = Math.max(scheduleFaults(swarm, faults), scheduleSickLeaders(swarm));
+  await cluster.run(healedMs, undefined, drainTicks);
   await recover();
   abandonNode(swarm);
   await cluster.run(endMs, undefined, drainTicks);
