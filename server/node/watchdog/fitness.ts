@@ -33,10 +33,12 @@ const CPU_TEST_MS = 400;
 
 export async function wouldLeadBetter(parts: FitnessParts, leader: NodeId, stall: Stall): Promise<boolean> {
   const { state, clock, stalls, ping } = parts;
-  if (SLOW_FACTOR * stalls.worstDelayMs > stall.delayMs) return false;
+  // Large requests wait for ever at such a leader, which is worse than any wait of this node.
+  const dropsPackets = stall.cause === 'large-packets';
+  if (!dropsPackets && SLOW_FACTOR * stalls.worstDelayMs > stall.delayMs) return false;
   if (!(await canUseCores(clock, 2 * stall.cores))) return false;
   if (stall.cause === 'not-running') return true;
-  const reachesLeader = stall.cause === 'large-packets' && ping(leader, stall.delayMs);
+  const reachesLeader = dropsPackets && ping(leader, stall.delayMs);
   const others = voters(state.configuration).filter((id) => id !== leader);
   const quick = await findMajority(state, others, async (id) => {
     if (id === state.id) return true;
