@@ -122,6 +122,25 @@ longTest('a count leaves out expired keys, also if there are more than a page of
   }
 });
 
+longTest('a compared count deletes the same expired keys in the same order with any stretches', (t) => {
+  const machine = fill(KEYS);
+  // The index by deadline has these keys in reverse order.
+  machine.apply(0, ...times(40, (at) => ({ ...set(keyAt(at * 125)), ttlMs: NOW_MS - at })));
+  // This becomes a pending delete, which hides 8 of the 16 expired keys in its range.
+  machine.apply(0, txn({ then: [{ op: 'delete', start: keyAt(3000) }] }));
+  const command = txn({
+    compares: [{ start: 'k', target: 'count', operator: '=', operand: 3000 - 24 }],
+    then: [{ op: 'delete', start: keyAt(500) }],
+  });
+  const plain = evaluate(machine, command);
+  const quick = evaluate(machine, command, cutStretches(machine, 100));
+  t.like(plain.result, { succeeded: true, results: { 0: { count: 2500 - 20 } } });
+  t.true(quick.scannedRows < plain.scannedRows);
+  t.deepEqual(quick.result, plain.result);
+  t.deepEqual(quick.workingSet.entryChanges, plain.workingSet.entryChanges);
+  t.deepEqual(quick.workingSet.chain, plain.workingSet.chain);
+});
+
 test('each compare of values counts towards the bounds, though its keys are read once', (t) => {
   const differs = (start: string, end?: string): Compare => ({
     ...{ start, end, target: 'value', operator: '!=', operand: Buffer.from('a') },
