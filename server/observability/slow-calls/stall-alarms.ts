@@ -1,6 +1,7 @@
 /** Names a sick node: one that is stalled, or that had to hand over the leadership. */
 
 import { formatDuration } from '../../../api/format/format-duration.js';
+import type { HandoverCause } from '../../node/watchdog/handover.js';
 import { PERIOD_MS, SLOW_ALARM, type StalledMs } from './slow-call-log.js';
 
 const HANDOVER_SHOWN_MS = 15 * 60_000;
@@ -16,7 +17,7 @@ const HANDOVER_CAUSES = {
 
 type Handover = {
   readonly from: string;
-  readonly cause: keyof typeof HANDOVER_CAUSES;
+  readonly cause: HandoverCause;
   readonly ageMs: number;
 };
 
