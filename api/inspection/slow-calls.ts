@@ -71,7 +71,7 @@ export interface NodeLoad {
 }
 
 export interface SlowCallsResponse extends MissingNodes {
-  /** The nodes that are stalled, were so in the incident, or had to hand over the leadership. */
+  /** The nodes that are or were stalled, did not respond, or had to hand over the leadership. */
   readonly findings?: readonly Pick<Alarm, 'node' | 'message' | 'remedy'>[];
   /** The latest run of slow calls and stalls without a break of 30 s, in the last 15 minutes. */
   readonly incident?: {

@@ -27,7 +27,12 @@ export function reportNode(id: string, isLeader: boolean, log: SlowCallLog, vita
   return { id, isLeader, periods, stalls: log.summarize().stalls };
 }
 
-export function mergeReports(all: readonly NodeSlowCalls[], limit: number, nowMs: number): SlowCallsResponse {
+export function mergeReports(
+  all: readonly NodeSlowCalls[],
+  limit: number,
+  nowMs: number,
+  unreachable: readonly string[] = [],
+): SlowCallsResponse {
   const listed = all.flatMap(({ periods }) => periods.flatMap((period) => period.listed));
   const calls = listed.sort((a, b) => Date.parse(b.time) - Date.parse(a.time)).slice(0, limit);
   const span = findIncident(all, nowMs);
@@ -36,6 +41,9 @@ export function mergeReports(all: readonly NodeSlowCalls[], limit: number, nowMs
     message,
     remedy,
   }));
+  // A badly stalled node can't report it, and must not leave the findings to healthier nodes.
+  for (const node of unreachable)
+    findings.push({ node, message: `${node} is stalled, down or cut off.`, remedy: 'Run kv health check.' });
   const measurements: Measurement[] = [];
   const nodes = all.map(({ id, isLeader, periods }) => {
     const shown = periods.filter((period) => overlaps(period, ...(span ?? [nowMs - 60_000, 60_000])));

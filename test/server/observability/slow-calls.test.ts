@@ -189,6 +189,15 @@ test('the report begins with the stalled node, also if the slow calls went to a 
   );
 });
 
+test('a node that did not respond is named before one that paused in the incident', async (t) => {
+  const { stall, report } = startLog();
+  await stall('notRunning', 6000, 6000, 1);
+  t.like(mergeReports([report()], 20, 6000, ['n2']).findings, [
+    { node: 'n2', message: 'n2 is stalled, down or cut off.' },
+    { node: 'n1', message: 'n1 was not running for 6s in the latest incident.' },
+  ]);
+});
+
 test('the tables show only the latest incident, which a break of 30 s begins', async (t) => {
   const { clock, log, call, report } = startLog();
   for (const [breakMs, durationMs] of [
