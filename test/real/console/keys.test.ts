@@ -102,7 +102,8 @@ test('a list whose next page fails keeps its folders, and says that they are not
     async kv(query) {
       await first.opened;
       if (!query.has('cursor')) return listFolder('a/', 507, 'after-a');
-      return isBusy ? refused(429, 'overloaded') : listFolder('b/', 509, null);
+      // An automatic retry would race with the click on More.
+      return isBusy ? { ...refused(429, 'overloaded'), retryable: false } : listFolder('b/', 509, null);
     },
   });
   await page.getByText('Loading the keys').waitFor();
