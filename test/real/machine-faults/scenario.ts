@@ -31,6 +31,11 @@ async function slowDownLeader(): Promise<void> {
     for (const node of nodes) setSyncMs(node, node === leader ? 1500 : HEALTHY_SYNC_MS);
     return false;
   });
+  const sick = nodes.find(hasHandedOver);
+  await waitFor('an alarm names the former leader', async () => {
+    const response = await fetch(`http://${(await cluster.leader()).http}/cluster/alarms`);
+    return (await response.text()).includes(`"leader-replaced:${sick?.id ?? ''}"`);
+  });
   await load.waitForProgress();
 }
 
