@@ -14,7 +14,7 @@ import json
 import logging
 import os
 import time
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import parse_qsl, urlencode, urlsplit
 
 ATTEMPT_SECONDS = 5
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
@@ -98,9 +98,11 @@ class Client:
 
     def _send(self, method, path, body, query, headers):
         """Asks one node after the other, until one gives a final answer."""
+        path, _, inline = path.partition("?")
         query = {name: value for name, value in query.items() if value is not None}
+        query = {**dict(parse_qsl(inline, keep_blank_values=True, errors="strict")), **query}
         request = (method, f"{path}?{urlencode(query)}", None if body is None else json.dumps(body))
-        timeout = ATTEMPT_SECONDS + query.get("waitMs", 0) / 1000
+        timeout = ATTEMPT_SECONDS + int(query.get("waitMs", 0)) / 1000
         deadline, was_uncertain = time.monotonic() + self._retry_seconds, False
         for at in itertools.count(self._current):
             answer, problem = self._attempt(self._nodes[at % len(self._nodes)], request, headers, timeout)

@@ -47,6 +47,19 @@ test('the Python client is short, and its example in the README runs', async (t)
   await python.printed('put Ü\u2028');
 });
 
+const INLINE_QUERY = `
+with Client() as kv:
+    print(len(kv.call("GET", "/kv?prefix=users/", limit=5)["entries"]))
+    print(kv.write("DELETE", "/delete?key=users/a%26b")["deleted"])
+`;
+
+test('the Python client accepts a query in the path', async (t) => {
+  const node = await startProxiedNode(t);
+  await node.put('users/a&b', 'Ada');
+  const python = startPython(t, [(await node.serve()).address], INLINE_QUERY);
+  t.deepEqual(await python.finish(), ['1', 'True']);
+});
+
 const INCREMENTS = `
 with Client() as kv:
     for _ in range(4):
