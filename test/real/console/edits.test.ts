@@ -162,6 +162,25 @@ test('the editor refuses an expiry that is too long in its own words', async (t)
   t.is(await readOutcome(page), 'Saved.');
 });
 
+test('the editor saves a key whose stored date is in microseconds', async (t) => {
+  const kv = (await useStore()).connect(t);
+  const expiresAt = Date.UTC(9999, 0);
+  await kv.set('distant', 'v', { expiresAt });
+  const page = await edit(t, 'distant');
+  // Only an older release could store such a date, so the response is changed instead.
+  await page.route(/\/get\?/, async (route) => {
+    const response = await route.fetch();
+    const entry = (await response.json()) as object;
+    await route.fulfill({ response, json: { ...entry, expiresAt: 1_799_524_615_413_007 } });
+  });
+  await page.reload();
+  await click(page, 'Change');
+  await page.getByLabel('Value').fill('new');
+  await click(page, 'Save');
+  t.is(await readOutcome(page), 'Saved.');
+  t.like(await kv.getEntry('distant'), { value: 'new', expiresAt });
+});
+
 test('the forms of users and roles refuse a name in their own words', async (t) => {
   const page = await (await useStore()).open(t, 'admin', 'access');
   page.on('dialog', (dialog) => void dialog.accept());

@@ -1,6 +1,7 @@
 /** Reads and writes one key. Writes are conditional, so that changes by others are kept. */
 
 import type { GetResponse, SetRequest, WireValue } from '../../../../api/types.js';
+import { newDateError } from '../../../../api/write-options.js';
 import { ApiError, apiErrorOf, call, isInDoubt, TIMEOUT_MS } from '../api.js';
 
 const CHANGED = 'Another client has changed this key';
@@ -38,7 +39,10 @@ export function keepExpiry(entry: Entry | undefined): KeyExpiry {
   if (entry?.expiresAtMs === undefined) return {};
   // The browser's clock can't tell for how long the TTL has paused since the entry was read.
   if (entry.pauseTtl === true) return { keepTtl: true };
-  if (entry.expiresAt !== undefined) return { expiresAt: entry.expiresAt };
+  const { expiresAt } = entry;
+  // A node refuses some dates that are already stored, such as one in microseconds.
+  if (expiresAt !== undefined)
+    return newDateError(expiresAt) === undefined ? { expiresAt } : { keepTtl: true };
   return { ttlMs: Math.max(1, Math.round(entry.expiresAtMs - performance.now())) };
 }
 
