@@ -23,17 +23,14 @@ const ROUND_TRIP_REMEDY =
 const LOSS_REMEDY =
   'to keep it, use a loose schema that accepts it, such as z.looseObject; to drop it, pass { allowLoss: true } after the schema';
 
-const FALLBACK_REMEDY =
-  'make the schema accept the stored value, or replace the whole value with set; if the schema recomputes the field, declare it in its input with a narrow type, such as a boolean, number or enum; if it migrates the value, pass { allowLoss: true } after the schema';
-
-const NULL_REMEDY =
-  'make the schema accept the stored null, as .nullable() does, or replace the whole value with set; if it migrates the value, pass { allowLoss: true } after the schema';
+const OTHER_REMEDIES =
+  'or replace the whole value with set; if the schema recomputes the field, declare it in its input with a narrow type, such as a boolean, number or enum; if it migrates the value, pass { allowLoss: true } after the schema';
 
 /** Each continues "the schema drops the stored value". */
 const DROP_MESSAGES: Readonly<Record<Dropped['kind'], string>> = {
   missing: `; ${LOSS_REMEDY}`,
-  fallback: ` and returns a fallback; ${FALLBACK_REMEDY}`,
-  null: ` and returns a fallback; ${NULL_REMEDY}`,
+  fallback: ` and returns a fallback; make the schema accept the stored value, ${OTHER_REMEDIES}`,
+  null: ` and returns a fallback; make the schema keep the stored null, as .nullable() does, ${OTHER_REMEDIES}`,
 };
 
 /** Options of a codec with a schema. */

@@ -58,8 +58,9 @@ export function findDropped(
   const fallback = findFallback(changes, run, () => validate(parse()));
   if (fallback !== undefined) return { path: fallback.path, kind: 'fallback' };
   // A schema that is written for null, such as `n ?? 0` on a nullable number, rejects one of these.
-  const takingFalse = probeSingles(changes.nulls, run, () => false);
-  const [replaced] = probeSingles(takingFalse, run, () => 1);
+  const candidates = omitRejected(changes.nulls, run, () => 1);
+  const takingFalse = probeSingles(candidates, run, () => false);
+  const [replaced] = probeFields(takingFalse, run, () => 1);
   return replaced && { path: replaced.path, kind: 'null' };
 }
 
@@ -80,7 +81,7 @@ function findFallback({ singles, containers }: Changes, run: Run, rerun: () => u
 
 /** Like `probeFields`, for parts of which none contains another. */
 function probeSingles(all: readonly Changed[], run: Run, probe: Probe): Accepted[] {
-  return probeFields(all.length > 1 ? omitRejected(all, () => run(all, probe)) : all, run, probe);
+  return probeFields(omitRejected(all, run, probe), run, probe);
 }
 
 /** The parts in whose place the schema accepts the probe. */
@@ -104,9 +105,10 @@ function probeFields(all: readonly Changed[], run: Run, probe: Probe): Accepted[
  * Leaves out the values in whose place the schema rejects the probe. One run thus clears a whole
  * record of normalized dates, whose keys would each take their own.
  */
-function omitRejected(all: readonly Changed[], validateProbes: () => unknown): readonly Changed[] {
+function omitRejected(all: readonly Changed[], run: Run, probe: Probe): readonly Changed[] {
+  if (all.length <= 1) return all;
   try {
-    validateProbes();
+    run(all, probe);
     return all;
   } catch (error) {
     const rejected = new Set(listRejectedPaths(error).map((names) => JSON.stringify(names)));

@@ -193,6 +193,17 @@ test('a stored null is refused if a fallback or a coercion replaces it', (t) => 
   t.throws(() => writeBack(z.tuple([orZero, z.number().catch(5)]), [null, null]), { message: /"1"/ });
 });
 
+test('the refusal of a null has a remedy for a recomputed field', (t) => {
+  const tags = z.array(z.string());
+  const addFirst = <Post extends { tags: string[] }>(post: Post) => ({ ...post, first: post.tags[0] });
+  const stored = { tags: ['news'], first: null };
+  t.throws(() => writeBack(z.looseObject({ tags }).transform(addFirst), stored), {
+    message: /"first".* if the schema recomputes the field, declare it in its input with a narrow type/,
+  });
+  const declared = z.looseObject({ tags, first: z.string().nullable() }).transform(addFirst);
+  t.deepEqual(writeBack(declared, stored), { tags: ['news'], first: 'news' });
+});
+
 test('a stored null may become an empty value, or whatever a schema for null makes of it', (t) => {
   const cases: [z.ZodType, written: unknown][] = [
     [z.string().optional().catch(undefined), undefined],
@@ -360,6 +371,20 @@ test('a record of normalized dates takes few runs of the schema, and hides no fa
   writeBack(schema, { days, seats: 2 });
   t.true(runs < 15, String(runs));
   t.throws(() => writeBack(schema, { days, seats: 'many' }), { message: /"seats" and returns a fallback/ });
+});
+
+test('a record of nulls with defaults takes few runs of the schema, and hides no fallback', (t) => {
+  let runs = 0;
+  const flag = z
+    .boolean()
+    .nullable()
+    .transform((isOn) => isOn ?? true);
+  const Row = z.object({ flags: z.record(z.string(), flag), seats: z.number().catch(1) });
+  const schema = z.preprocess((row) => ((runs += 1), row), Row);
+  const flags = Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`flag${at}`, null]));
+  writeBack(schema, { flags, seats: 2 });
+  t.true(runs < 15, String(runs));
+  t.throws(() => writeBack(schema, { flags, seats: null }), { message: /"seats" and returns a fallback/ });
 });
 
 test('a codec with a method named replacing is refused', async (t) => {
