@@ -11,7 +11,7 @@
  * built.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { build } from 'rolldown';
@@ -88,8 +88,14 @@ async function buildOtherCopies() {
     );
 }
 
-compile(...(isMinimal ? [TRANSPILE] : []));
-if (!isMinimal) await buildOtherCopies();
+if (isMinimal) {
+  // The compiler's record of an earlier full build won't match the files that it writes now.
+  rmSync(path.join(DIST, 'types/.tsbuildinfo'), { force: true });
+  compile(TRANSPILE);
+} else {
+  compile();
+  await buildOtherCopies();
+}
 await bundleSuperjson('esm', 'superjson.mjs');
 // Node.js takes longer to find and link a hundred modules than to run them, so joining them halves
 // the CPU time of an import. The entries share their chunks, and so their classes.

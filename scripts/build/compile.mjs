@@ -22,7 +22,10 @@ function runCompiler(sources, options) {
  * imports, so the compiler needn't spend five seconds on reading them.
  */
 export function compileModules(files) {
-  const sources = files.filter((file) => /(?<!\.d)\.ts$/.test(file));
+  // Users may keep their own programs in the clone.
+  const config = readFileSync(path.join(ROOT, 'tsconfig.json'), 'utf8').replace(/^ *\/\/.*/gm, '');
+  const folders = JSON.parse(config).include.map((entry) => entry.split('/')[0]);
+  const sources = files.filter((file) => /(?<!\.d)\.ts$/.test(file) && folders.includes(file.split('/')[0]));
   return sources.length === 0 ? 0 : runCompiler(sources, { noResolve: true, types: [], lib: ['es5'] });
 }
 
