@@ -68,4 +68,4 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci
-      - run: node dist/test/real/systems/tour.js
+      - run: node dist/test/release/systems/tour.js

@@ -1,4 +1,4 @@
-/** The directory target, and S3 without a real server, which `test/real/backups.test.ts` has. */
+/** The directory target, and S3 without a real server, which `test/release/backups.test.ts` has. */
 
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';

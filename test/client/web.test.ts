@@ -1,5 +1,5 @@
 /**
- * The build for browsers and edge runtimes, on the `fetch` of Node.js. `test/real/runtimes/` runs
+ * The build for browsers and edge runtimes, on the `fetch` of Node.js. `test/release/runtimes/` runs
  * it in Chromium.
  */
 

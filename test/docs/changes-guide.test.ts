@@ -1,4 +1,4 @@
-/** The guide "React to changes". `test/real/recovery/fleet.test.ts` runs it under faults. */
+/** The guide "React to changes". `test/release/recovery/fleet.test.ts` runs it under faults. */
 
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv';

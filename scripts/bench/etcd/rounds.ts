@@ -106,7 +106,7 @@ export class Rounds {
   }
 
   async #runKubernetes(product: Product): Promise<Sample> {
-    const program = path.join(ROOT, 'dist/test/real/kubernetes/time-pods.js');
+    const program = path.join(ROOT, 'dist/test/release/kubernetes/time-pods.js');
     const command = [process.execPath, program, String(this.#shrink(PODS))];
     const env = { REAL_STORE: product.name, TMPDIR: path.resolve(this.#settings.dir) };
     let output = '';

@@ -1,4 +1,4 @@
-/** Values for CSV exports. `test/real/libreoffice.test.ts` passes them through a spreadsheet. */
+/** Values for CSV exports. `test/release/libreoffice.test.ts` passes them through a spreadsheet. */
 
 const DATE_FORMATS: readonly Intl.DateTimeFormatOptions[] = [
   { dateStyle: 'full' },

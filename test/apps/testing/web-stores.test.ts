@@ -1,4 +1,4 @@
-/** The stores for Express over time. `test/real/adapters.test.ts` has Fastify, too. */
+/** The stores for Express over time. `test/release/adapters.test.ts` has Fastify, too. */
 
 import test from 'ava';
 import { rateLimit } from 'express-rate-limit';

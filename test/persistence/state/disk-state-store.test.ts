@@ -1,5 +1,5 @@
 /**
- * Separate from the other stores, since `test/real/node-releases.test.ts` runs it under every
+ * Separate from the other stores, since `test/release/node-releases.test.ts` runs it under every
  * Node.js.
  */
 

@@ -8,7 +8,7 @@ import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { load } from '../../configs/fixture.js';
 import { needs, program } from '../../support/needs.js';
 import { run, temporaryFolder } from '../programs.js';
-import type { PodObject } from './pod.js';
+import type { PodObject } from '../../release/helm/pod.js';
 import { CHART, OPTIONS } from './values.js';
 
 const test = needs(program('helm'), program('promtool'));

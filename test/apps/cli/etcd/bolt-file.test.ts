@@ -1,4 +1,4 @@
-/** The reader of bbolt, on generated files. test/real/move.test.ts gives it those of etcd. */
+/** The reader of bbolt, on generated files. test/release/move.test.ts gives it those of etcd. */
 
 import test from 'ava';
 import fc from 'fast-check';

@@ -18,7 +18,7 @@ export const PLAN_MUTANTS: readonly Mutant[] = [
   },
 ].map((mutant) => ({ ...mutant, workload: 'swarm', features: ['deployers'] }));
 
-/** The swarm never compacts, so `test/real/sweeps/reverts.test.ts` looks for these. */
+/** The swarm never compacts, so `test/release/sweeps/reverts.test.ts` looks for these. */
 export const REVERT_MUTANTS: readonly Mutant[] = [
   {
     name: 'undo-overwrites-later-change',

@@ -1,6 +1,6 @@
 /**
  * Details of the API that clients rely on. The checks share one server, here a node, and in
- * `test/real/etcd-conformance.test.ts` etcd. The first needs a new store; the others write what
+ * `test/release/etcd-conformance.test.ts` etcd. The first needs a new store; the others write what
  * they read.
  */
 
