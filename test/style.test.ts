@@ -93,12 +93,12 @@ test('no test passes by itself, or is skipped without a reason', (t) => {
   );
 });
 
-test('only the tests in test/real/ need more than npm installs', (t) => {
+test('only the tests in test/real/ and test/release/ need more than npm installs', (t) => {
   const tests = path.join(ROOT, 'test');
   const declaresNeeds = (file: string) => /\bneeds\(/.test(readFileSync(path.join(tests, file), 'utf8'));
   t.deepEqual(
     readdirSync(tests, { recursive: true, encoding: 'utf8' })
-      .filter((file) => file.endsWith('.test.ts') && !file.startsWith('real'))
+      .filter((file) => file.endsWith('.test.ts') && !/^(real|release)\b/.test(file))
       .filter(declaresNeeds),
     [],
   );

@@ -13,7 +13,7 @@ const RUNS_ANYTHING = /'node:(child_process|cluster|module|worker_threads)'|\bim
  * native packages. It reads the compiled modules that they import, and says yes in case of doubt.
  */
 export function reachesPrograms(root, testFiles) {
-  if (!testFiles.every((file) => /^test\/(?!real\/).*\.test\.ts$/.test(file))) return true;
+  if (!testFiles.every((file) => /^test\/(?!(real|release)\/).*\.test\.ts$/.test(file))) return true;
   const dist = path.join(root, 'dist');
   const files = new Set(testFiles.map((file) => path.join(dist, file.replace(/\.ts$/, '.js'))));
   for (const file of files) {

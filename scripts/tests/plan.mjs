@@ -4,14 +4,13 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { LONG, LONGEST, REDUCED_SIZES, RELEASE, SUITES, WAITING, WHOLE } from './lists.mjs';
+import { LONGEST, REDUCED_SIZES, SUITES, WAITING, WHOLE } from './lists.mjs';
 
-const REAL = 'test/real/';
 export const LONG_TEST_SUFFIX = ' [long]';
 
-const toName = (file) => file.replace(/^test\/(real\/)?/, '').replace(/\.test\.ts$/, '');
+const toName = (file) => file.replace(/^test\/|\.test\.ts$/g, '');
 const isIsolated = (file) => path.posix.dirname(file).endsWith('/isolated');
-const isReal = (file) => file.startsWith(REAL);
+const isReal = (file) => /^test\/(real|release)\//.test(file);
 const without = (files, others) => files.filter((file) => !others.includes(file));
 
 export function findTestFiles(root) {
@@ -21,12 +20,9 @@ export function findTestFiles(root) {
     .sort();
 }
 
-/** The files of these names. Where a file and a folder have the same name, it means the file. */
+/** The files of these names, and those in the folders of these names. */
 export function selectFiles(files, names) {
-  return names.flatMap((name) => {
-    const exact = files.filter((file) => toName(file) === name);
-    return exact.length > 0 ? exact : files.filter((file) => toName(file).startsWith(`${name}/`));
-  });
+  return names.flatMap((name) => files.filter((file) => `${toName(file)}/`.startsWith(`${name}/`)));
 }
 
 /** The variables that set the sizes of a list's tests. Those of the caller take precedence. */
@@ -56,52 +52,51 @@ function nameRun(file, suiteByFile) {
   const folder = path.posix.dirname(file);
   if (isIsolated(file)) return toName(file);
   if (!isReal(file)) return suiteByFile.get(file);
-  return folder.startsWith(`${REAL}slow/`) ? toName(folder) : toName(file);
+  return toName(folder.includes('/slow/') ? folder : file);
 }
 
 function groupIntoRuns(list, files, suiteByFile) {
   const runs = new Map();
   for (const file of new Set(files)) {
     const name = nameRun(file, suiteByFile);
-    const key = isReal(file) ? `real/${name}` : name;
-    const isWaiting = isReal(file) && WAITING.includes(name);
-    if (!runs.has(key))
-      runs.set(key, { name: key, files: [], env: chooseEnvironment(list, file), options: [], isWaiting });
-    runs.get(key).files.push(file);
+    const isWaiting = WAITING.includes(name);
+    if (!runs.has(name))
+      runs.set(name, { name, files: [], env: chooseEnvironment(list, file), options: [], isWaiting });
+    runs.get(name).files.push(file);
   }
   return [...runs.values()];
 }
 
 /**
  * The runs of `short`, `long` or `release`. Those of `real` are the files and folders of
- * `test/real/` that `names` has, or all of them.
+ * `test/real/` and `test/release/` that `names` has, or all of them.
  */
 export function planRuns(root, list, names = []) {
   const all = findTestFiles(root);
-  const [real, others] = [all.filter(isReal), all.filter((file) => !isReal(file))];
+  const select = (...folders) => selectFiles(all, folders);
   const suiteByFile = new Map();
   for (const [suite, members] of Object.entries(SUITES))
-    for (const file of selectFiles(others, members)) if (!suiteByFile.has(file)) suiteByFile.set(file, suite);
+    for (const file of select(...members)) if (!suiteByFile.has(file)) suiteByFile.set(file, suite);
   const short = [...suiteByFile.keys()];
   const containing = (files, pattern) =>
     files.filter((file) => pattern.test(readFileSync(path.join(root, file), 'utf8')));
-  const isNamed = (file) => names.some((name) => `${toName(file)}/`.startsWith(`${name}/`));
   const group = (files) => groupIntoRuns(list, files, suiteByFile);
-  const [whole, ofRelease] = [selectFiles(short, WHOLE), selectFiles(real, RELEASE)];
+  const selectReal = (name) => select(`real/${name}`, `release/${name}`);
+  const whole = select(...WHOLE);
   const plan = {
     short: () => group(short),
     long: () => [
-      ...group(without(selectFiles(real, LONG), ofRelease)),
+      ...group(select('real')),
       ...group(containing(without(short, whole), /^import .*\b(long|table)Test\b/m)).map(keepLongTests),
       ...group(whole).map((run) => ({ ...run, name: `${run.name}-whole` })),
     ],
     release: () =>
       group([
-        ...containing(real, /\.\/matrix\.js';/),
-        ...ofRelease,
+        ...containing(select('real'), /\.\/matrix\.js';/),
+        ...select('release'),
         ...containing(short, /\/support\/size\.js';/),
       ]),
-    real: () => group(names.length === 0 ? real : real.filter(isNamed)),
+    real: () => group(names.length === 0 ? all.filter(isReal) : names.flatMap(selectReal)),
   };
   const rank = ({ name }) => (LONGEST.includes(name) ? LONGEST.indexOf(name) : LONGEST.length);
   return plan[list]().toSorted((one, other) => rank(one) - rank(other));

@@ -8,12 +8,12 @@ import { capture, killGroup } from './commands.mjs';
 export const COMPILE_CACHE = path.join(ROOT, 'dist/compile-cache');
 
 /**
- * For how long no test of a run may end. The longest tests of `test/real/` run other suites, or
+ * For how long no test of a run may end. The longest tests of `test/release/` run other suites, or
  * install from git. The tests `jobs` allow themselves 30 ms for each job, and 100 ms for each
  * order.
  */
 function calculateStallMs(args) {
-  if (!args.some((arg) => arg.includes('/real/'))) return 360_000;
+  if (!args.some((arg) => /(test|suites\/\w+)\/(real|release)\//.test(arg))) return 360_000;
   return 960_000 + 30 * (Number(process.env.JOBS) || 0) + 100 * (Number(process.env.ORDERS) || 0);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The build for browsers and edge runtimes, on the `fetch` of Node.js. `test/release/runtimes/` runs
- * it in Chromium.
+ * The build for browsers and edge runtimes, on the `fetch` of Node.js. `test/release/runtimes/`
+ * runs it in Chromium.
  */
 
 import { randomBytes } from 'node:crypto';

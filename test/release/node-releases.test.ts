@@ -18,7 +18,7 @@ const TEST_FILES = [
   'real/slow/programs/npm-start',
   'client/modules',
   'client/keyv',
-  'real/keyv-6',
+  'release/keyv-6',
   'apps/manager/manager',
   'apps/cli/config/replace',
 ].map((name) => path.join('dist/test', `${name}.test.js`));

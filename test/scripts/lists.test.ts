@@ -1,4 +1,4 @@
-/** No test file is lost between the lists of `scripts/tests/lists.mjs`. */
+/** Every test file belongs to a command. */
 
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -11,7 +11,7 @@ interface Plan {
   selectFiles(files: readonly string[], names: readonly string[]): string[];
   planRuns(root: string, list: string): { name: string; files: string[] }[];
 }
-type Lists = Record<'LONG' | 'LONGEST' | 'RELEASE' | 'WAITING' | 'WHOLE', string[]> & {
+type Lists = Record<'LONGEST' | 'WAITING' | 'WHOLE', string[]> & {
   SUITES: Record<string, string[]>;
 };
 
@@ -20,28 +20,30 @@ const url = (name: string): string => pathToFileURL(path.join(ROOT, `scripts/tes
 async function load() {
   const [plan, lists] = [(await import(url('plan'))) as Plan, (await import(url('lists'))) as Lists];
   const all = plan.findTestFiles(ROOT);
-  const real = all.filter((file) => file.startsWith('test/real/'));
+  const real = all.filter((file) => /^test\/(real|release)\//.test(file));
   return { plan, lists, real, others: all.filter((file) => !real.includes(file)) };
 }
 
-test('npm test runs each file outside of test/real/ once', async (t) => {
+test('npm test runs each file outside of test/real/ and test/release/ once', async (t) => {
   const { plan, others } = await load();
   t.true(others.includes('test/scripts/lists.test.ts'));
   const planned = plan.planRuns(ROOT, 'short').flatMap(({ files }) => files);
   t.deepEqual(planned.toSorted(), others, 'name the new folder in SUITES');
 });
 
-test('each file of test/real/ is either a long test or a release test', async (t) => {
-  const { plan, lists, real } = await load();
-  const listed = plan.selectFiles(real, [...lists.LONG, ...lists.RELEASE]);
-  t.deepEqual([...new Set(listed)].toSorted(), real, 'name the new file in LONG or in RELEASE');
-  const planned = ['long', 'release']
-    .flatMap((list) => plan.planRuns(ROOT, list))
-    .flatMap(({ files }) => files);
+test('npm run test:long runs all of test/real/, and only a release runs test/release/', async (t) => {
+  const { plan, real } = await load();
+  const findPlanned = (list: string, folder: RegExp) =>
+    plan
+      .planRuns(ROOT, list)
+      .flatMap(({ files }) => files.filter((file) => folder.test(file)))
+      .toSorted();
+  const isRelease = (file: string) => file.startsWith('test/release/');
   t.deepEqual(
-    real.filter((file) => !planned.includes(file)),
-    [],
+    findPlanned('long', /^test\/(real|release)\//),
+    real.filter((file) => !isRelease(file)),
   );
+  t.deepEqual(findPlanned('release', /^test\/release\//), real.filter(isRelease));
 });
 
 test('each name in a list has tests', async (t) => {
@@ -49,7 +51,7 @@ test('each name in a list has tests', async (t) => {
   const findUnused = (files: string[], names: string[]) =>
     names.filter((name) => plan.selectFiles(files, [name]).length === 0);
   t.deepEqual(findUnused(others, [...Object.values(lists.SUITES).flat(), ...lists.WHOLE]), []);
-  t.deepEqual(findUnused(real, [...lists.LONG, ...lists.RELEASE, ...lists.WAITING]), []);
+  t.deepEqual(findUnused(real, lists.WAITING), []);
 });
 
 test('the longest runs start first', async (t) => {
@@ -68,7 +70,7 @@ test('the longest runs start first', async (t) => {
 });
 
 test('whatever has a longer size or more variants runs again in a later list', async (t) => {
-  const { plan } = await load();
+  const { plan, real } = await load();
   const sources = readdirSync(path.join(ROOT, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
     .map((name) => `test/${name.replaceAll(path.sep, '/')}`);
@@ -81,8 +83,7 @@ test('whatever has a longer size or more variants runs again in a later list', a
     const planned = plan.planRuns(ROOT, list).flatMap(({ files }) => files);
     t.deepEqual(
       users.filter(
-        (file) =>
-          !planned.includes(file) || (name.source.includes('longTest') && file.startsWith('test/real/')),
+        (file) => !planned.includes(file) || (name.source.includes('longTest') && real.includes(file)),
       ),
       [],
       'only test files may choose a size, and those of test/real/ use scaled()',

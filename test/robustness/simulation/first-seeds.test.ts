@@ -3,7 +3,7 @@ import { bySize, longTest } from '../../support/size.js';
 import { SimulationFailure, describeFailure, simulate } from './run.js';
 import { testSeeds } from './search/test-seeds.js';
 
-// `test/real/sweeps/` has further seeds.
+// `test/release/sweeps/` has further seeds.
 testSeeds(1, bySize({ short: 3, long: 10 }));
 
 test.serial('programs that use many features at once get what they were promised', async (t) => {

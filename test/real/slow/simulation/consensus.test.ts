@@ -24,7 +24,7 @@ function terms(cluster: SimulatedCluster): number {
   return Math.max(...cluster.hostList.map(({ node }) => node?.state.term ?? 0));
 }
 
-// `test/real/sweeps/` has further seeds.
+// `test/release/sweeps/` has further seeds.
 testLeaderFailures(1, 2);
 
 test('a follower that hangs delays nobody, stays bounded, and catches up without a restart', async (t) => {

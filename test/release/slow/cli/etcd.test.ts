@@ -1,4 +1,4 @@
-/** Moves between two real nodes, one of which stands for etcd. test/release/move.test.ts has etcd. */
+/** Moves between two real nodes, one of which stands for etcd. `move.test.ts` has the real etcd. */
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';

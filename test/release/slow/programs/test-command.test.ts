@@ -20,12 +20,12 @@ const PREPARE = `
 const LISTS = `
   export const SUITES = { both: ['one', 'two'] };
   export const LONGEST = [];
-  export const [LONG, RELEASE, WAITING, WHOLE, REDUCED_SIZES] = [[], ['first', 'second'], [], ['two'], {}];`;
+  export const [WAITING, WHOLE, REDUCED_SIZES] = [[], ['two'], {}];`;
 const TESTS = {
   'one/a': "test('quiet', (t) => t.true((console.error('a warning'), true)));",
   'two/b': `test("it's mended", (t) => t.true(existsSync('dist/mended')));`,
-  'real/first': "test('first', (t) => t.true(existsSync('dist')));",
-  'real/second': "test('second', (t) => t.true(existsSync('dist/mended')));",
+  'release/first': "test('first', (t) => t.true(existsSync('dist')));",
+  'release/second': "test('second', (t) => t.true(existsSync('dist/mended')));",
 };
 
 function createProject(t: ExecutionContext) {
@@ -123,7 +123,7 @@ test('the release tests go on where they stopped, and start again after a change
   );
   const release = (options = '') => {
     const { stdout, status } = shell(`node scripts/test.mjs release ${options}`);
-    return [status, ...(stdout.match(/(?<=\] real\/)\w+/g) ?? []).toSorted()];
+    return [status, ...(stdout.match(/(?<=\] release\/)\w+/g) ?? []).toSorted()];
   };
   t.deepEqual(release('--minutes 0.000001'), [1]);
   t.deepEqual(release(), [1, 'first', 'second']);

@@ -5,7 +5,7 @@ import { leaderOf, pass, until } from '../scripted-run.js';
 import { testLivenessSeeds } from '../search/test-seeds.js';
 import { Scene, setSyncTime } from './scene.js';
 
-// `test/real/sweeps/` has further seeds.
+// `test/release/sweeps/` has further seeds.
 testLivenessSeeds(4, bySize({ short: 5, long: 25 }));
 
 async function startScene(nodes: number, syncMs: number, syncMsMax = syncMs): Promise<Scene> {
