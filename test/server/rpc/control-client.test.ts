@@ -6,7 +6,9 @@ import type { ControlClient } from '../../../server/rpc/control-client.js';
 import type { Methods } from '../../../server/rpc/connection/rpc-server.js';
 import { ChannelError, outcomeOf, RpcError } from '../../../server/rpc/connection/errors.js';
 import { identifiedMethod } from '../../../server/rpc/methods/identity.js';
+import { createLeaderLink } from '../../../server/rpc/leader-link.js';
 import { ServiceError } from '../../../api/service-error.js';
+import { systemClock } from '../../../system/clock.js';
 import { envelope, rejection, rosterOf, serve, silent, until } from './fixtures.js';
 import type { Served } from './fixtures.js';
 
@@ -128,4 +130,21 @@ test('a closed client sends nothing', async (t) => {
   client.close();
   const error = await rejection(t, client.call('n1', 'cluster.status', {}, 1000));
   t.true(error instanceof ChannelError && error.fault === 'never-sent');
+});
+
+test('pings have their own connection, which a node without that method keeps too', async (t) => {
+  const { served, client } = await node(t, { 'kv.time': () => [1, 2] });
+  const link = createLeaderLink(client, systemClock);
+  await link.time('n1', 60_000);
+  t.deepEqual([await link.ping('n1', 60_000), await link.ping('n1', 60_000)], [true, true]);
+  t.is(served.sockets.length, 2);
+  await served.close();
+  t.false(await link.ping('n1', 60_000));
+});
+
+test('a request to hand over for a disk has no field that the previous release would reject', async (t) => {
+  const { client } = await node(t, { 'kv.handover': identifiedMethod(rosterOf('n1'), {}, () => true) });
+  const link = createLeaderLink(client, systemClock);
+  t.true(await link.askHandover('n1', undefined, 60_000));
+  t.is(await link.askHandover('n1', { cause: 'slow-link', delayMs: 100, cores: 0 }, 60_000), undefined);
 });
