@@ -15,6 +15,8 @@ const OVERDUE_MS = 20;
 const WATCHFUL_MS = 100;
 /** A node that is stalled for a smaller share of a second has only had a hiccup. */
 const HICCUP_SHARE = 0.25;
+/** Packet loss stalls a leader for less than half of the time, but with gaps shorter than this. */
+const LOSS_GAP_MS = 400;
 
 export class StallMeter {
   /** The stalled time since the start. Only a leader waits for a majority. */
@@ -23,7 +25,7 @@ export class StallMeter {
   readonly recent = { notRunning: 0, disk: 0, majority: 0, delayMs: 0, cores: 0 };
   /**
    * A leaky bucket, which a leader's pauses and late rounds fill, and which drains at half the
-   * speed of the clock. It only rises while the leader is stalled for most of the time.
+   * speed of the clock. It doesn't drain between the late rounds of a lossy link.
    */
   levelMs = 0;
   watchfulUntilMs = 0;
@@ -33,6 +35,7 @@ export class StallMeter {
   readonly #clock: Clock;
   readonly #waitMsMax: number;
   readonly #worstDelay = new RecentMax();
+  #lateRoundMs = -Infinity;
   #last = { nowMs: 0, cpuMs: 0, loopMs: 0 };
   /** The quickest heartbeat round of this term, with these voters. */
   #fastest = { term: 0, configuration: {}, roundMs: Infinity };
@@ -95,7 +98,10 @@ export class StallMeter {
     if (recent.notRunning + recent.disk >= HICCUP_SHARE) this.#worstDelay.add(now, recent.delayMs);
 
     const countedMs = notRunning + (roundMs > this.#waitMsMax ? 0 : stalled.majority);
-    const levelMs = this.levelMs + Math.min(countedMs - elapsedMs / 2, this.#waitMsMax / 2);
+    if (countedMs > notRunning) this.#lateRoundMs = nowMs;
+    const isLossy = recent.majority >= HICCUP_SHARE && nowMs - this.#lateRoundMs < LOSS_GAP_MS;
+    const gainMs = Math.min(countedMs - elapsedMs / 2, this.#waitMsMax / 2);
+    const levelMs = this.levelMs + (isLossy ? Math.max(0, gainMs) : gainMs);
     this.levelMs = current.role === 'leader' ? Math.max(0, Math.min(levelMs, this.#waitMsMax)) : 0;
   }
 }

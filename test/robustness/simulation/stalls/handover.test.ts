@@ -52,6 +52,16 @@ const SICK_LEADERS: Record<string, [cause: HandoverCause, withinMs: number, inje
     6000,
     ({ cluster, leader }) => cluster.network.degradeLink(leader.id, { loss: 0.2 }),
   ],
+  'is slow for 150 ms in every 400 ms': [
+    'slow-link',
+    6000,
+    (scene) =>
+      repeat(scene, 400, () => {
+        const { network, world } = scene.cluster;
+        network.degradeLink(scene.leader.id, { delayMs: 100 });
+        world.after(150, () => network.repairLinks());
+      }),
+  ],
   'loses its large packets': [
     'large-packets',
     2000,
@@ -115,6 +125,15 @@ const HARMLESS: Record<string, Inject | [LoadOptions, Inject]> = {
   ],
   'the leader freezes for 0.8 s in every 2.3 s': (scene) =>
     repeat(scene, 2300, () => scene.leader.pause(800)),
+  "the leader's link is down for 0.6 s in every 1.8 s": [
+    { slowNodeTimeoutMs: 2000 },
+    (scene) =>
+      repeat(scene, 1800, () => {
+        const { network, world } = scene.cluster;
+        for (const { id } of scene.followers) network.cut(id, scene.leader.id);
+        world.after(600, () => network.heal());
+      }),
+  ],
   'the leader freezes once, for less than its followers wait': [
     { slowNodeTimeoutMs: 3000 },
     ({ leader }) => leader.pause(1900),
