@@ -89,7 +89,7 @@ for (const nodes of [3, 5])
 
 const HARMLESS: Record<string, Inject | [LoadOptions, Inject]> = {
   'the leader is overloaded': ({ leader }) => overload(leader, 60),
-  'the leader is so overloaded that pings time out': ({ leader }) => overload(leader, 400),
+  'the leader is so overloaded that its heartbeats are late': ({ leader }) => overload(leader, 400),
   'the leader was always far away': async ({ cluster, leader, followers }) => {
     const far = followers[0]!;
     cluster.network.degradeLink(far.id, { delayMs: 50 });
