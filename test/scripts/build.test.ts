@@ -76,7 +76,7 @@ test('a build runs the steps whose input has changed, or that have failed', (t) 
   t.is(build(), 'compile');
   t.is(read('compiled'), 'test/a.test.ts');
   write('api/a.ts');
-  t.is(build(), 'sdk compile schemas bundle console audit');
+  t.is(build(), 'sdk compile schemas bundle console types audit');
   remove('kv/a.ts');
   write('fails');
   t.is(build(), 'compile');
