@@ -13,7 +13,7 @@ export const STALL_CAUSES = ['not-running', 'slow-link', 'large-packets'] as con
 export interface Stall {
   readonly cause: (typeof STALL_CAUSES)[number];
   readonly delayMs: number;
-  /** The CPU time per second that the leader gets, if it lacks some. Otherwise 0. */
+  /** The CPU time per second that the leader gets, if it may lack some. Otherwise 0. */
   readonly cores: number;
 }
 
@@ -27,6 +27,7 @@ export interface FitnessParts {
 
 /** Enough pings to notice packet loss. */
 const PINGS = 10;
+const PINGS_MS_MIN = 100;
 const PINGS_MS_MAX = 1000;
 /** Four periods of a cgroup's CPU limit, so that a fresh period's allowance doesn't pass. */
 const CPU_TEST_MS = 400;
@@ -44,7 +45,8 @@ export async function wouldLeadBetter(parts: FitnessParts, leader: NodeId, stall
     if (id === state.id) return true;
     // The first ping also opens the connection.
     let isAnswered = await ping(id, PINGS_MS_MAX);
-    const endMs = clock.nowMs() + Math.min(PINGS_MS_MAX, (PINGS * stall.delayMs) / SLOW_FACTOR);
+    const allowedMs = Math.max(PINGS_MS_MIN, (PINGS * stall.delayMs) / SLOW_FACTOR);
+    const endMs = clock.nowMs() + Math.min(PINGS_MS_MAX, allowedMs);
     for (let sent = 0; isAnswered && sent < PINGS; sent += 1)
       isAnswered = await ping(id, endMs - clock.nowMs());
     return isAnswered;

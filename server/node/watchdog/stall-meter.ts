@@ -15,8 +15,8 @@ const OVERDUE_MS = 20;
 const WATCHFUL_MS = 100;
 /** A node that is stalled for a smaller share of a second has only had a hiccup. */
 const HICCUP_SHARE = 0.25;
-/** Packet loss stalls a leader for less than half of the time, but with gaps shorter than this. */
-const LOSS_GAP_MS = 400;
+/** What each new wait for a majority adds to `lossLevelMs`. */
+const LOSS_MS = 150;
 
 export class StallMeter {
   /** The stalled time since the start. Only a leader waits for a majority. */
@@ -25,9 +25,11 @@ export class StallMeter {
   readonly recent = { notRunning: 0, disk: 0, majority: 0, delayMs: 0, cores: 0 };
   /**
    * A leaky bucket, which a leader's pauses and late rounds fill, and which drains at half the
-   * speed of the clock. It doesn't drain between the late rounds of a lossy link.
+   * speed of the clock. It only rises while the leader is stalled for most of the time.
    */
   levelMs = 0;
+  /** A bucket for packet loss, whose waits are short but frequent. It drains at a tenth. */
+  lossLevelMs = 0;
   watchfulUntilMs = 0;
   /** When a timer or a round was last far overdue, even if the node was only busy. */
   lateTick = 0;
@@ -35,7 +37,7 @@ export class StallMeter {
   readonly #clock: Clock;
   readonly #waitMsMax: number;
   readonly #worstDelay = new RecentMax();
-  #lateRoundMs = -Infinity;
+  #wasWaiting = false;
   #last = { nowMs: 0, cpuMs: 0, loopMs: 0 };
   /** The quickest heartbeat round of this term, with these voters. */
   #fastest = { term: 0, configuration: {}, roundMs: Infinity };
@@ -98,10 +100,13 @@ export class StallMeter {
     if (recent.notRunning + recent.disk >= HICCUP_SHARE) this.#worstDelay.add(now, recent.delayMs);
 
     const countedMs = notRunning + (roundMs > this.#waitMsMax ? 0 : stalled.majority);
-    if (countedMs > notRunning) this.#lateRoundMs = nowMs;
-    const isLossy = recent.majority >= HICCUP_SHARE && nowMs - this.#lateRoundMs < LOSS_GAP_MS;
-    const gainMs = Math.min(countedMs - elapsedMs / 2, this.#waitMsMax / 2);
-    const levelMs = this.levelMs + (isLossy ? Math.max(0, gainMs) : gainMs);
-    this.levelMs = current.role === 'leader' ? Math.max(0, Math.min(levelMs, this.#waitMsMax)) : 0;
+    const isWaiting = stalled.majority > elapsedMs / 2;
+    const fill = (levelMs: number): number =>
+      current.role === 'leader' ? Math.max(0, Math.min(levelMs, this.#waitMsMax)) : 0;
+    this.levelMs = fill(this.levelMs + Math.min(countedMs - elapsedMs / 2, this.#waitMsMax / 2));
+    this.lossLevelMs = fill(
+      this.lossLevelMs + (isWaiting && !this.#wasWaiting ? LOSS_MS : 0) - elapsedMs / 10,
+    );
+    this.#wasWaiting = isWaiting || (this.#wasWaiting && roundMs > OVERDUE_MS);
   }
 }

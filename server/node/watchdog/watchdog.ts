@@ -110,17 +110,25 @@ export class Watchdog {
 
   #checkStalls(): void {
     const { diskStallTimeoutMs } = this.#options;
-    const { recent, levelMs, lateTick, fastestRoundMs } = this.#stalls;
-    const request = (cause: Stall['cause'], delayMs: number): void => {
-      const cores = recent.notRunning > MINOR_SHARE ? recent.cores : 0;
+    const { recent, levelMs, lossLevelMs, lateTick, fastestRoundMs } = this.#stalls;
+    const request = (
+      cause: Stall['cause'],
+      delayMs: number,
+      mayLackCpu = recent.notRunning > MINOR_SHARE,
+    ): void => {
+      const cores = mayLackCpu ? recent.cores : 0;
       void this.#handover.request(successors(this.#core.state), delayMs, { cause, delayMs, cores });
     };
     const pingMs = PING_TIMEOUTS * diskStallTimeoutMs + PING_ROUND_TRIPS * fastestRoundMs;
     // A lossy link delays some pings too, but not because of their size.
     if (pingMs < Infinity && this.#probe.check(pingMs, lateTick) && recent.majority < MINOR_SHARE)
       request('large-packets', pingMs);
-    if (levelMs >= STALL_LEVEL_TIMEOUTS * diskStallTimeoutMs)
+    const limitMs = STALL_LEVEL_TIMEOUTS * diskStallTimeoutMs;
+    if (levelMs >= limitMs)
       request(recent.notRunning > recent.majority ? 'not-running' : 'slow-link', recent.delayMs);
+    // Nodes that compete for the same cores cause short waits too.
+    else if (lossLevelMs >= limitMs && recent.majority > MINOR_SHARE)
+      request('slow-link', recent.delayMs, true);
   }
 
   #leaveStalledDisk(writingMs: number): void {
