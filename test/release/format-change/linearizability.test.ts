@@ -7,10 +7,11 @@
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from '../../../client/index.js';
 import { ask, type ClusterNode } from '../../../scripts/launcher/cluster.js';
-import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
+import { STATE_FORMAT, supports } from '../../../state-machine/kv/state-format.js';
 import { checkHistory } from '../../robustness/linearizability/checker.js';
 import type { Action, Operation, Outcome } from '../../robustness/linearizability/history.js';
 import { readRecord } from '../../state-machine/released/record.js';
+import { startExpiringRanges } from '../../support/expiring-ranges.js';
 import { HttpClient } from '../../support/http.js';
 import { checkStaleRead, startTransactions } from '../../support/read-checks.js';
 import { shared } from '../../support/shared-fixture.js';
@@ -171,6 +172,7 @@ async function startClients(t: ExecutionContext, nodes: readonly ClusterNode[]) 
   }
   return {
     load,
+    ranges: startExpiringRanges(t, urls, supports(PREVIOUS_FORMAT, 'rangeExpiry')),
     betweenReads,
     withLateRequests,
     addListings: () => addOnEachNode('tx.list', new TransactClient('tx.list')),
@@ -193,7 +195,10 @@ for (const [fate, order] of [
       const findNode = (id: string): ClusterNode => cluster.nodes.find((node) => node.id === id)!;
       links.isProposerCut = HAS_NEW_FORMAT;
       if (HAS_NEW_FORMAT) links.onProposal = (id) => findNode(id).process.signal('SIGKILL');
-      const { load, betweenReads, withLateRequests, addListings } = await startClients(t, cluster.nodes);
+      const { load, ranges, betweenReads, withLateRequests, addListings } = await startClients(
+        t,
+        cluster.nodes,
+      );
       await load.waitForProgress();
 
       const leader = await cluster.leader();
@@ -224,6 +229,8 @@ for (const [fate, order] of [
       });
 
       addListings();
+      ranges.startChecking();
+      await ranges.waitForProgress();
       await withLateRequests(async () => {
         const successor = await cluster.leader();
         await betweenReads(() => cluster.kill(successor));
@@ -237,6 +244,8 @@ for (const [fate, order] of [
         t.like(JSON.parse((await ask(node, '/status')).text), { version: previous.version });
       }
 
+      await ranges.waitForProgress();
+      await ranges.stop();
       t.deepEqual(await load.stop(), []);
       t.log(`${load.history.filter(isAnswered).length} answers, ${load.counts.length} increments`);
       t.deepEqual(checkHistory(load.history), { type: 'linearizable' });
