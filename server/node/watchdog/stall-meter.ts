@@ -28,7 +28,7 @@ export class StallMeter {
    * speed of the clock. It only rises while the leader is stalled for most of the time.
    */
   levelMs = 0;
-  /** A bucket for packet loss, whose waits are short but frequent. It drains at a tenth. */
+  /** A bucket for packet loss, whose waits are short but frequent. It drains at a fifth. */
   lossLevelMs = 0;
   watchfulUntilMs = 0;
   /** When a timer or a round was last far overdue, even if the node was only busy. */
@@ -89,7 +89,7 @@ export class StallMeter {
     if (notRunning > 0) this.watchfulUntilMs = nowMs + WATCHFUL_MS;
     if (Math.max(lateMs, roundMs) > 2 * OVERDUE_MS) this.lateTick = now;
 
-    const weight = 1 - Math.exp(-elapsedMs / 1000);
+    const weight = 1 - Math.exp(-elapsedMs / 500);
     for (const cause of CAUSES) {
       totalMs[cause] += stalled[cause];
       recent[cause] += weight * (stalled[cause] / elapsedMs - recent[cause]);

@@ -127,7 +127,7 @@ export class Watchdog {
     if (levelMs >= limitMs)
       request(recent.notRunning > recent.majority ? 'not-running' : 'slow-link', recent.delayMs);
     // Nodes that compete for the same cores cause short waits too.
-    else if (lossLevelMs >= limitMs && recent.majority > MINOR_SHARE)
+    else if (lossLevelMs >= limitMs && recent.majority > 2 * MINOR_SHARE)
       request('slow-link', recent.delayMs, true);
   }
 
