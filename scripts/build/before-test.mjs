@@ -4,19 +4,15 @@
  * programs and threads from `dist/`.
  */
 import module from 'node:module';
-import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { ensureBuilt, ROOT, withLock } from '../prepare.mjs';
 import { resolve } from './resolve-compiled.mjs';
 
-const file = path.relative(ROOT, fileURLToPath(test.meta.file)).replaceAll(path.sep, '/');
-
 // The variable is set below `scripts/test.mjs`, and below a test that runs ava itself.
-if (process.env.TEST_BUILT_ROOT !== ROOT) await withLock(() => ensureBuilt({}, [file]));
+if (process.env.TEST_BUILT_ROOT !== ROOT) await withLock(ensureBuilt);
 process.env.TEST_BUILT_ROOT = ROOT;
 
-if (file.endsWith('.ts')) {
+if (test.meta.file.endsWith('.ts')) {
   // Node.js 20 has only `register`, which Node.js 26 deprecates.
   if (module.registerHooks === undefined) module.register('./resolve-compiled.mjs', import.meta.url);
   else module.registerHooks({ resolve });

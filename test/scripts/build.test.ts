@@ -59,8 +59,8 @@ function createProject(t: ExecutionContext) {
   write('scripts/build/compile.mjs', COMPILE);
   for (const file of [...OUTPUTS, 'kv/a.ts']) write(file);
   /** Returns the steps that ran. */
-  const build = (...testFiles: string[]): string => {
-    const args = ['scripts/build/main.mjs', '--outdated', ...testFiles];
+  const build = (...options: string[]): string => {
+    const args = ['scripts/build/main.mjs', '--outdated', ...options];
     const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
     return (stdout.match(/(?<=^Building the )\w+/gm) ?? []).map((word) => STEPS[word]).join(' ');
   };
@@ -111,20 +111,4 @@ longTest('npm start builds less, a full build adds the rest, and npm start then 
   t.is(read('compiled'), 'test/a.test.ts');
   write('dist/sbom.cdx.json');
   t.is(build('--minimal'), '');
-});
-
-longTest('a test file gets the programs only if it might use them, and never outdated ones', (t) => {
-  const { write, build } = createProject(t);
-  build();
-  write('dist/test/a.test.js', "import '../kv/a.js';");
-  write('dist/kv/a.js', "const url = '/ui/';");
-  write('kv/a.ts');
-  t.is(build('test/a.test.ts'), 'compile');
-
-  write('dist/test/b.test.js', "new URL('./helper.js', import.meta.url);");
-  for (const code of ["resolve('bin/kv.js')", "import 'node:child_process'", 'import(name)']) {
-    write('dist/test/helper.js', code);
-    t.regex(build('test/a.test.ts', 'test/b.test.ts'), /bundle audit$/, code);
-    write('kv/a.ts');
-  }
 });

@@ -12,8 +12,7 @@ const PREPARE = `
   import { cpSync, readdirSync } from 'node:fs';
   export { PrepareError, ROOT, npmCommand, run, withLock } from './real-prepare.mjs';
   export const ensureInstalled = () => {};
-  export function ensureBuilt(_, files) {
-    console.log('built for', files.join() || 'all');
+  export function ensureBuilt() {
     for (const name of readdirSync('test', { recursive: true }))
       if (name.endsWith('.ts')) cpSync('test/' + name, 'dist/test/' + name.replace(/ts$/, 'js'));
   }`;
@@ -66,7 +65,7 @@ test('a failure names its file and a command that repeats it, and a success prin
   t.regex(failed.stdout, /^1 passed, 1 failed, 0 skipped$/m);
   t.notRegex(failed.stdout, /quiet|todo/);
   const [, repeat = ''] = /^ +(npm test -- test\/two\/b\.test\.ts .*)$/m.exec(failed.stdout) ?? [];
-  t.regex(shell(repeat).stdout, /^built for test\/two\/b\.test\.ts$.*it's mended.*^0 passed, 1 failed/ms);
+  t.regex(shell(repeat).stdout, /it's mended.*^0 passed, 1 failed/ms);
 
   write('dist/mended');
   const passed = shell('npm test');
