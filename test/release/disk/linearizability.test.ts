@@ -6,6 +6,7 @@ import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { checkHistory } from '../../robustness/linearizability/checker.js';
 import { Cluster, startCluster } from '../../support/cluster.js';
+import { startExpiringRanges } from '../../support/expiring-ranges.js';
 import { checkWrites, startLoad as startWriters } from '../../support/load.js';
 import { COMPILER, MOUNT, needs } from '../../support/needs.js';
 import { startTransactions } from '../../support/read-checks.js';
@@ -44,9 +45,10 @@ needs(COMPILER).serial('nodes with slow disks stay linearizable through power cu
     raft: { snapshotInterval: 1, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 },
   });
   const { waitForProgress, check } = startClients(t, cluster);
+  const ranges = startExpiringRanges(t, cluster.urls);
   let lostBytes = 0;
   for (const count of [1, 2, 3, 3]) {
-    await waitForProgress();
+    await Promise.all([waitForProgress(), ranges.waitForProgress()]);
     const finishTransactions = await startTransactions(t, cluster.urls);
     const leader = await cluster.leader();
     const victims = [leader, ...cluster.ids.filter((id) => id !== leader)].slice(0, count);
@@ -57,7 +59,8 @@ needs(COMPILER).serial('nodes with slow disks stay linearizable through power cu
     for (const id of victims) cluster.start(id);
     await Promise.all([finished, cluster.ready()]);
   }
-  await waitForProgress();
+  await Promise.all([waitForProgress(), ranges.waitForProgress()]);
+  await ranges.stop();
   await check();
   t.true(lostBytes > 0, 'the power cuts must have dropped some unsynced data');
 });
