@@ -27,8 +27,12 @@ export interface FitnessParts {
 
 /** Enough pings to notice packet loss. */
 const PINGS = 10;
-const PINGS_MS_MIN = 100;
-const PINGS_MS_MAX = 1000;
+const ALL_PINGS_MS_MIN = 100;
+const ALL_PINGS_MS_MAX = 1000;
+/** Below TCP's shortest retransmission timeout, so that a lost packet fails the test. */
+const PING_MS_MAX = 150;
+/** Spreads the pings to the leader over half a second, since packets are lost in bursts. */
+const LEADER_PING_GAP_MS = 50;
 /** Four periods of a cgroup's CPU limit, so that a fresh period's allowance doesn't pass. */
 const CPU_TEST_MS = 400;
 
@@ -39,19 +43,26 @@ export async function wouldLeadBetter(parts: FitnessParts, leader: NodeId, stall
   if (!dropsPackets && SLOW_FACTOR * stalls.worstDelayMs > stall.delayMs) return false;
   if (!(await canUseCores(clock, 2 * stall.cores))) return false;
   if (stall.cause === 'not-running') return true;
-  const reachesLeader = dropsPackets && ping(leader, stall.delayMs);
+  // This ping only opens the connection.
+  void ping(leader, ALL_PINGS_MS_MAX);
+  const allowedMs = Math.max(ALL_PINGS_MS_MIN, (PINGS * stall.delayMs) / SLOW_FACTOR);
   const others = voters(state.configuration).filter((id) => id !== leader);
   const quick = await findMajority(state, others, async (id) => {
     if (id === state.id) return true;
     // The first ping also opens the connection.
-    let isAnswered = await ping(id, PINGS_MS_MAX);
-    const allowedMs = Math.max(PINGS_MS_MIN, (PINGS * stall.delayMs) / SLOW_FACTOR);
-    const endMs = clock.nowMs() + Math.min(PINGS_MS_MAX, allowedMs);
+    let isAnswered = await ping(id, ALL_PINGS_MS_MAX);
+    const endMs = clock.nowMs() + Math.min(ALL_PINGS_MS_MAX, allowedMs);
     for (let sent = 0; isAnswered && sent < PINGS; sent += 1)
-      isAnswered = await ping(id, endMs - clock.nowMs());
+      isAnswered = await ping(id, Math.min(PING_MS_MAX, endMs - clock.nowMs()));
     return isAnswered;
   });
-  return quick.length > 0 && !(await reachesLeader);
+  if (quick.length === 0) return false;
+  // The leader is tested last, because the fault may have been the followers' own, and just ended.
+  for (let sent = 0; sent < PINGS; sent += 1) {
+    if (!(await ping(leader, dropsPackets ? stall.delayMs : allowedMs / PINGS))) return true;
+    await new Promise<void>((resolve) => clock.after(LEADER_PING_GAP_MS, resolve));
+  }
+  return false;
 }
 
 /**

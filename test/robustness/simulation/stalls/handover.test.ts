@@ -115,8 +115,18 @@ const HARMLESS: Record<string, Inject | [LoadOptions, Inject]> = {
     followers.forEach(({ processor }) => processor.dutyCycle(100, 700)),
   'all links become slow': ({ cluster }) =>
     cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { delayMs: 100 })),
+  'all links are slow until just after the leader has asked': ({ cluster }) => {
+    for (const { id } of cluster.hostList) cluster.network.degradeLink(id, { delayMs: 50 });
+    cluster.world.after(1300, () => cluster.network.repairLinks());
+  },
+  'the followers are overloaded until just after the leader has asked': ({ followers }) =>
+    followers.forEach((host) => overload(host, 100, 1600)),
   'all links lose packets': ({ cluster }) =>
     cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { loss: 0.1 })),
+  'all links lose packets, but only a few pings': [
+    { seed: 9 },
+    ({ cluster }) => cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { loss: 0.1 })),
+  ],
   'all links drop large packets': ({ cluster }) =>
     cluster.hostList.forEach(({ id }) => cluster.network.degradeLink(id, { bytesMax: 1400 })),
   "a follower's link drops large packets": [

@@ -45,11 +45,12 @@ export async function startLoadedCluster(options: LoadOptions = {}): Promise<Loa
   return { cluster, leader, followers: cluster.hostList.filter((host) => host !== leader) };
 }
 
-/** Keeps the node's event loop busy, with tasks of `taskMs`, for as long as its process runs. */
-export function overload(host: Host, taskMs: number): void {
+/** Keeps the node's event loop busy, with tasks of `taskMs`, for `durationMs` or until it stops. */
+export function overload(host: Host, taskMs: number, durationMs = Infinity): void {
+  const endMs = host.clock.nowMs() + durationMs;
   const work = (): void => {
     host.processor.work(taskMs);
-    host.clock.soon(work);
+    if (host.clock.nowMs() < endMs) host.clock.soon(work);
   };
   host.clock.soon(work);
 }
