@@ -305,6 +305,7 @@ export class MixedOperations {
       this.#checkSoon(() => replay.checkEvent(cursor, item));
       return { ...cursor, count: cursor.count + 1, revision: item.revision, n: item.n };
     }
+    if (item.type === 'erased') throw new Error('a watch has skipped a write, though none is erased');
     if (cursor === undefined) return { after: item.seen, count: 0, revision: 0, n: 0 };
     this.#checkSoon(() => replay.checkSeen(cursor, item.seen));
     return cursor;

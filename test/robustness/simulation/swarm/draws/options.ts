@@ -237,6 +237,7 @@ export const OPTIONS = {
   RevertOptions: {
     ...CallOptions,
     to: 'The actor `editors` puts back any earlier version.',
+    ttlMs: 'It becomes the option of a `set`, and the key of `editors` never expires.',
   } satisfies Table<Sdk.RevertOptions>,
   HistoryOptions: {
     ...QueueReadOptions,
