@@ -34,6 +34,8 @@ export interface Peer {
   readonly id: string;
   /** False once this process has ended, even if another has taken its place. */
   isUp(): boolean;
+  /** True while none of its packets reach the client, so that no new connection opens. */
+  isSilent?(): boolean;
   /** Runs the task in that process, which may be paused. */
   arrive(task: (server: Server) => void): void;
 }
@@ -172,7 +174,8 @@ class Connection {
 
   /** The peer's kernel accepts the connection after a round trip, even if the process is paused. */
   onAccepted(listener: () => void): void {
-    if (this.#peer !== undefined) this.#transmit(this.#client, this.#peer.id, () => this.#reply(listener));
+    if (this.#peer === undefined || this.#peer.isSilent?.() === true) return;
+    this.#transmit(this.#client, this.#peer.id, () => this.#reply(listener));
   }
 
   /** Rejects if the connection ends first. A request that is under way still arrives. */

@@ -28,7 +28,7 @@ export class StallMeter {
    * speed of the clock. It only rises while the leader is stalled for most of the time.
    */
   levelMs = 0;
-  /** A bucket for packet loss, whose waits are short but frequent. It drains at a fifth. */
+  /** A bucket for packet loss, whose waits are short but frequent. It drains at a tenth. */
   lossLevelMs = 0;
   watchfulUntilMs = 0;
   /** When a timer or a round was last far overdue, even if the node was only busy. */

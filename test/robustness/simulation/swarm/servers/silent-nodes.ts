@@ -1,7 +1,7 @@
 import type { Server } from '../../../../../apps/testing/http/server.js';
 import type { FindPeer } from '../../../../../apps/testing/http/transport.js';
 
-/** Drops the responses and events of the nodes in `silent`, without breaking a connection. */
+/** Drops all that the nodes in `silent` send, without breaking a connection. */
 export function withSilentNodes(findPeer: FindPeer, silent: ReadonlySet<string>): FindPeer {
   return (origin) => {
     const deliver = <T>(data: T): T | Promise<T> =>
@@ -15,6 +15,7 @@ export function withSilentNodes(findPeer: FindPeer, silent: ReadonlySet<string>)
         return deliver({ ...response, events: { next: () => events.next().then(deliver) } });
       };
     const peer = findPeer(origin);
-    return peer && { ...peer, arrive: (task) => peer.arrive((server) => task(wrap(server))) };
+    const isSilent = (): boolean => silent.has(origin);
+    return peer && { ...peer, isSilent, arrive: (task) => peer.arrive((server) => task(wrap(server))) };
   };
 }
