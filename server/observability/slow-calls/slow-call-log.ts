@@ -84,9 +84,10 @@ export class SlowCallLog {
   record(operation: string, usage: RequestUsage | undefined, error: unknown, isAbandoned: boolean): void {
     if (usage?.startMs === undefined) return;
     const { clock, node, wallMs, thresholdMs } = this.#options;
-    const { tenant, target, operations, bytes, limitWaitMs } = usage;
+    const { tenant, target, operations, bytes } = usage;
     const durationMs = clock.nowMs() - usage.startMs;
     // The parts of a request may wait at the same time.
+    const limitWaitMs = Math.min(usage.limitWaitMs, durationMs);
     const turnWaitMs = Math.min(usage.turnWaitMs, durationMs);
     if (limitWaitMs > 0) this.measure('limit wait of', limitWaitMs, tenant);
     if (turnWaitMs > 0) this.measure('turn wait of', turnWaitMs, tenant);
