@@ -172,10 +172,10 @@ export class Ticker {
   }
 
   #checkStalls(nowMs: number, sleptMs: number, lateMs: number): void {
-    const { watchdog, stalls, logWriter } = this.#parts;
+    const { watchdog, stalls, logWriter, snapshots } = this.#parts;
     const writingMs = nowMs - (logWriter.appendingSinceMs ?? nowMs);
     stalls.sample(nowMs, lateMs, writingMs);
-    watchdog.check(sleptMs, writingMs);
+    watchdog.check(sleptMs, writingMs, snapshots.isSending);
   }
 
   /** Counts ticks, so that a pause of this process isn't taken for a stall. */

@@ -75,7 +75,7 @@ export class Watchdog {
    * Called after ticks. The event loop may have been blocked for `sinceLastMs`, and the disk has
    * been writing for `writingMs`. Takes one action at a time.
    */
-  check(sinceLastMs: number, writingMs: number): void {
+  check(sinceLastMs: number, writingMs: number, isSendingSnapshot: boolean): void {
     const { diskStallTimeoutMs, loopStallTimeoutMs } = this.#options;
     const { state } = this.#core;
     const { current } = state;
@@ -99,7 +99,7 @@ export class Watchdog {
     if (current.role !== 'leader' || current.transfer !== undefined) return;
     if (isStalled) this.#leaveStalledDisk(writingMs);
     else this.#checkSlowDisk(writingMs);
-    if (this.#options.isEmbedded !== true) this.#checkStalls();
+    if (this.#options.isEmbedded !== true) this.#checkStalls(isSendingSnapshot);
   }
 
   #checkSlowDisk(writingMs: number): void {
@@ -108,7 +108,7 @@ export class Watchdog {
       void this.#handover.request(this.#times.listFasterVoters(), writingMs);
   }
 
-  #checkStalls(): void {
+  #checkStalls(isSendingSnapshot: boolean): void {
     const { diskStallTimeoutMs } = this.#options;
     const { recent, levelMs, lossLevelMs, lateTick, fastestRoundMs } = this.#stalls;
     const request = (
@@ -116,6 +116,8 @@ export class Watchdog {
       delayMs: number,
       mayLackCpu = recent.notRunning > MINOR_SHARE,
     ): void => {
+      // The snapshot may be what fills the link, and each new leader would send it from the start.
+      if (isSendingSnapshot && cause === 'slow-link') return;
       const cores = mayLackCpu ? recent.cores : 0;
       void this.#handover.request(successors(this.#core.state), delayMs, { cause, delayMs, cores });
     };

@@ -98,6 +98,12 @@ test('a period is slow if more than a tenth of its calls were, for one minute', 
   t.deepEqual(counts, [1, 1, 2, 2, 3, 3, 2, 2, 1, 1, 0]);
 });
 
+test('waits for a limit that overlap never exceed the duration of their call', (t) => {
+  const { call, listed } = startLog();
+  call(1000, { limitWaitMs: 4000 });
+  t.like(listed(), [{ durationMs: 1000, limitWaitMs: 1000 }]);
+});
+
 test("calls that only their tenant's limit held are listed, but neither count nor log", async (t) => {
   const { clock, log, call, listed, lines } = startLog();
   call(1000, { limitWaitMs: 990 }, 100);

@@ -3,6 +3,7 @@
 import { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { REAL_LIMITS } from '../../../../apps/testing/cluster/settings.js';
+import type { SnapshotSettings } from '../../../../apps/testing/memory/snapshots.js';
 import type { Random } from '../../../../apps/testing/random.js';
 import type { StepLimits } from '../../../../apps/testing/world.js';
 import { DEFAULTS } from '../../../../configs/config.js';
@@ -23,6 +24,7 @@ export interface SceneOptions {
   readonly thrifty?: boolean;
   readonly slowNodeTimeoutMs?: number | 'auto';
   readonly limits?: StepLimits;
+  readonly snapshots?: SnapshotSettings | undefined;
 }
 
 export function setSyncTime({ disk }: Host, minMs: number, maxMs = minMs): void {
@@ -39,7 +41,7 @@ export class Scene {
   acknowledged = 0;
 
   constructor(random: Random, options: SceneOptions) {
-    const { nodes, syncMsMax, thrifty = true, slowNodeTimeoutMs = 'auto', limits } = options;
+    const { nodes, syncMsMax, thrifty = true, slowNodeTimeoutMs = 'auto', limits, snapshots } = options;
     this.random = random;
     this.syncMsMax = syncMsMax;
     this.requestTimeoutMs = 2000 + 5 * syncMsMax;
@@ -47,6 +49,7 @@ export class Scene {
       settings: { ...REAL_LIMITS.settings, thrifty },
       timeouts: { ...DEFAULTS.raft, slowNodeTimeoutMs, requestTimeoutMs: this.requestTimeoutMs },
       ...(limits && { limits }),
+      ...(snapshots && { snapshots }),
     });
   }
 

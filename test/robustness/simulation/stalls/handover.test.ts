@@ -1,6 +1,7 @@
 /** Which faults make a leader hand over, and which must not. */
 
 import type { Host } from '../../../../apps/testing/cluster/host.js';
+import { RARE_SNAPSHOTS } from '../../../../apps/testing/memory/snapshots.js';
 import { Random } from '../../../../apps/testing/random.js';
 import type { HandoverCause } from '../../../../server/node/watchdog/handover.js';
 import { invalidParams, RPC_CODES, RpcError } from '../../../../server/rpc/connection/errors.js';
@@ -185,6 +186,30 @@ longTest('the limit of one transfer in ten minutes holds for all causes together
   second.processor.dutyCycle(10, 90);
   await pass(cluster, 5000);
   t.is(cluster.leader(), second);
+});
+
+longTest('a leader whose link is slow finishes sending a snapshot before it hands over', async (t) => {
+  const creator = { ...RARE_SNAPSHOTS.creator, trailingLogBytes: 0 };
+  const senders = { ...RARE_SNAPSHOTS.senders, chunkBytes: 32, windowChunks: 1 };
+  const snapshots = { ...RARE_SNAPSHOTS, creator, senders };
+  const { cluster, leader, followers } = await startLoadedCluster({ nodes: 5, snapshots });
+  const behind = followers[0]!;
+  cluster.crash(behind);
+  await pass(cluster, 3000);
+  leader.takeSnapshot();
+  await pass(cluster, 500);
+  const { appliedIndex } = leader.node!;
+  cluster.heal();
+  cluster.network.degradeLink(leader.id, { delayMs: 100 });
+  const tookMs = await until(
+    cluster,
+    'the snapshot',
+    60_000,
+    () => (behind.node?.appliedIndex ?? 0) >= appliedIndex,
+  );
+  t.is(cluster.handovers.transfers, 0);
+  t.true(tookMs > 3000, `the snapshot took only ${tookMs} ms`);
+  await until(cluster, 'a transfer', 3000, () => cluster.handovers.transfers === 1);
 });
 
 longTest('an embedded leader still hands over for its disk', async (t) => {

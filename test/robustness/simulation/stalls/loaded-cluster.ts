@@ -3,7 +3,7 @@
 import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { Random } from '../../../../apps/testing/random.js';
-import { Scene, setSyncTime } from '../liveness/scene.js';
+import { Scene, setSyncTime, type SceneOptions } from '../liveness/scene.js';
 import { leaderOf, pass } from '../scripted-run.js';
 
 export interface LoadedCluster {
@@ -12,7 +12,7 @@ export interface LoadedCluster {
   readonly followers: readonly Host[];
 }
 
-export interface LoadOptions {
+export interface LoadOptions extends Pick<SceneOptions, 'snapshots'> {
   readonly nodes?: number;
   readonly seed?: number;
   /** The time between two writes. */
@@ -23,7 +23,8 @@ export interface LoadOptions {
 
 export async function startLoadedCluster(options: LoadOptions = {}): Promise<LoadedCluster> {
   const { nodes = 3, seed = 1, everyMs = 100, slowNodeTimeoutMs = 'auto', isEmbedded = false } = options;
-  const scene = new Scene(new Random(seed), { nodes, syncMsMax: 1, slowNodeTimeoutMs });
+  const { snapshots } = options;
+  const scene = new Scene(new Random(seed), { nodes, syncMsMax: 1, slowNodeTimeoutMs, snapshots });
   const { cluster } = scene;
   for (const host of cluster.hostList) host.isEmbedded = isEmbedded;
   await scene.start();
