@@ -405,7 +405,7 @@ test.serial(
         text,
         /belongs to cluster \S+, not other: [^\n]*use a different raft\.dataDir \(KV_DATA_DIR\)/,
       ],
-      [file, text.replace('"formatVersion": 15', '"formatVersion": 16'), /has format 16, .* up to 15/],
+      [file, text.replace(/"formatVersion": \d+/, '"formatVersion": 99'), /has format 99, .* up to \d\d/],
       [file, text.replace('node1', 'node7'), /identity\.json is damaged: its checksum/],
     ];
     for (const [config, content, message] of refusals) {
