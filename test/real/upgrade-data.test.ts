@@ -12,6 +12,7 @@ import {
   checkJobs,
   checkKeptChanges,
   checkPausedTtl,
+  checkRangeExpiry,
   checkUsers,
   type Tokens,
 } from './old-data/features.js';
@@ -27,12 +28,20 @@ const STOPPED: readonly Sample[] = [
     engine: 'auto' as const,
   })),
 ];
-const KILLED = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0', '0.15.0-encrypted', '0.16.0', '0.18.0'].map(
-  (name): Sample => ({
-    name: `killed-${name}`,
-    engine: 'auto',
-  }),
-);
+const KILLED = [
+  '0.4.0',
+  '0.5.0',
+  '0.6.0',
+  '0.7.0',
+  '0.15.0',
+  '0.15.0-encrypted',
+  '0.16.0',
+  '0.18.0',
+  '0.19.0',
+].map((name): Sample => ({
+  name: `killed-${name}`,
+  engine: 'auto',
+}));
 const PARTS = ['directory', 'snapshot', 'backup'] as const;
 const TEST_MS_MAX = 300_000;
 
@@ -94,6 +103,7 @@ for (const sample of KILLED)
       if (supports(contents.format, 'keptChanges')) await checkKeptChanges(t, kv);
       if (supports(contents.format, 'erasures')) await checkErasure(t, kv);
       if (supports(contents.format, 'pauseTtl')) await checkPausedTtl(t, kv);
+      if (supports(contents.format, 'rangeExpiry')) await checkRangeExpiry(t, kv);
       if (isOwnDisk) {
         const runs: unknown[] = [];
         const worker = kv.queue('interrupted').work(({ value, attempt }) => void runs.push([value, attempt]));

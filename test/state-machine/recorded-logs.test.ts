@@ -26,9 +26,9 @@ function decodeEntries(log: RecordedLog): CommandEntry[] {
   });
 }
 
-test('there are logs of the state formats up to 6, and of 7, 9, 10, 11, 12 and 13', (t) => {
+test('there are logs of the state formats up to 6, of 7, and of 9 to 14', (t) => {
   const versions = LOGS.map(({ version }) => version);
-  for (const version of ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0', '0.16.0', '0.18.0'])
+  for (const version of ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.15.0', '0.16.0', '0.18.0', '0.19.0'])
     t.true(versions.includes(version), version);
 });
 

@@ -130,6 +130,23 @@ export async function fillPausedTtl(kv: KVClient): Promise<void> {
   await kv.increment('paused', 1, { max: 1 }).catch(() => undefined);
 }
 
+/** The writes share a pipeline, so the transaction meets the expired key before the leader does. */
+export async function fillRangeExpiry(kv: KVClient): Promise<void> {
+  await kv.keepHistory('holds/');
+  await Promise.all([
+    kv.set('holds/1', '', { expiresAt: new Date(1) }),
+    kv.transaction({
+      compares: [{ prefix: 'holds/', count: 0 }],
+      then: [{ op: 'set', key: 'shop', value: 'closed' }],
+    }),
+  ]);
+}
+
+export async function checkRangeExpiry(t: ExecutionContext, kv: KVClient): Promise<void> {
+  const shop = await kv.getEntry('shop');
+  t.like(await kv.history('holds/1').next(), { value: { type: 'delete', revision: shop?.revision } });
+}
+
 export async function checkPausedTtl(t: ExecutionContext, kv: KVClient): Promise<void> {
   t.like(await kv.getEntry('paused', { verbose: true }), { value: '1', pauseTtl: true, version: 1 });
 }

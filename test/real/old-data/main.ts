@@ -10,7 +10,14 @@ import type { Scope } from '../../support/shared-fixture.js';
 import { waitFor } from '../../support/wait-for.js';
 import { run, temporaryFolder } from '../programs.js';
 import { releaseIn, stateFormatOf, type Release } from '../releases.js';
-import { fillErasure, fillJobs, fillKeptChanges, fillPausedTtl, fillUsers } from './features.js';
+import {
+  fillErasure,
+  fillJobs,
+  fillKeptChanges,
+  fillPausedTtl,
+  fillRangeExpiry,
+  fillUsers,
+} from './features.js';
 import { entriesOf, fillKeys } from './keys.js';
 import { isEncrypted, locateSample, prepareStorage } from './samples.js';
 
@@ -36,6 +43,7 @@ async function fill(kv: KVClient, node: ClusterNode, release: Release) {
   if (supports(format, 'keptChanges')) await fillKeptChanges(kv);
   if (supports(format, 'erasures')) await fillErasure(kv);
   if (supports(format, 'pauseTtl')) await fillPausedTtl(kv);
+  if (supports(format, 'rangeExpiry')) await fillRangeExpiry(kv);
   await fillJobs(kv, format, release.clone, node.http);
   return { format, ...keys, entries: await entriesOf(kv), tokens };
 }

@@ -4,7 +4,7 @@ import { EXPIRE_KEYS_MAX, type LockCommand } from '../../../state-machine/kv/com
 import type { KeepLimits } from '../../../state-machine/kv/commands/kept.js';
 import type { Command } from '../../../state-machine/command.js';
 import { NUMBER_TARGETS, OPERATORS, type Compare } from '../../../state-machine/kv/operations/compares.js';
-import type { Branches } from '../../../state-machine/compare-txn.js';
+import type { Branches, CompareTxnCommand } from '../../../state-machine/compare-txn.js';
 import { etcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
 import type { KeyOp } from '../../../state-machine/operation.js';
 import type { ClaimCommand, SettleCommand } from '../../../state-machine/queues/command.js';
@@ -41,7 +41,10 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
     checks: draw.chance(0.1) ? [{ key: drawKey(draw), revision: draw.revision() }] : [],
     ops: draw.many(4, () => draw.variant<KeyOp>(OPERATIONS)),
   }),
-  'compare-txn': drawBranches,
+  'compare-txn': (draw) => ({
+    ...drawBranches(draw),
+    ...draw.options<Omit<CompareTxnCommand, 'session'>>({ skipsExpired: draw.yes }),
+  }),
   'delete-prefix': (draw) => ({ prefix: drawPrefix(draw) }),
   lock: (draw) => ({
     ...drawLock(draw),
