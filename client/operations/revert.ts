@@ -56,7 +56,7 @@ async function revertInSlot(
     if (isExpiryKept && !isExpiring(latest))
       throw invalidArgument(
         'ttlMs',
-        `that version of ${JSON.stringify(key)} had an expiry or a lease, and would come back permanent; pass a new ttlMs, such as '1h', or ttlMs: null to make the key permanent`,
+        `that version of ${JSON.stringify(key)} had an expiry or a lease, and would come back permanent; retry for this key only with a new ttlMs, such as '1h', or with ttlMs: null to make it permanent`,
       );
     if (to === undefined && isSameValue && isExpiryKept)
       throw invalidArgument(

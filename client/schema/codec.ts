@@ -24,7 +24,7 @@ const LOSS_REMEDY =
   'to keep it, use a loose schema that accepts it, such as z.looseObject; to drop it, pass { allowLoss: true } after the schema';
 
 const OTHER_REMEDIES =
-  'or replace the whole value with set; if the schema recomputes the field, declare it in its input with a narrow type, such as a boolean, number or enum; if it migrates the value, pass { allowLoss: true } after the schema';
+  'or replace the whole value with set and keepTtl: true; if the schema recomputes the field, declare it in its input with a narrow type, such as a boolean, number or enum; if it migrates the value, pass { allowLoss: true } after the schema';
 
 /** Each continues "the schema drops the stored value". */
 const DROP_MESSAGES: Readonly<Record<Dropped['kind'], string>> = {

@@ -144,7 +144,7 @@ test("a revert doesn't bring back an invitation or an election's key without a n
   const { revision } = await kv.set('invitation', 'abc', { ttlMs: '1h' });
   await kv.delete('invitation');
   await (await kv.election('chief').campaign('one')).resign();
-  const refusal = { code: 'invalid-argument', message: /would come back permanent; pass .*ttlMs.*null/ };
+  const refusal = { code: 'invalid-argument', message: /would come back permanent; retry .*ttlMs.*null/ };
   for (const key of ['invitation', 'chief']) await t.throwsAsync(kv.revert(key), refusal);
   await t.throwsAsync(kv.revert('invitation', { to: revision }), refusal);
   t.is(await kv.count(), 0);

@@ -145,7 +145,7 @@ FALLBACKS['arktype'] = { alone: piped, field: type({ plan: piped }), list: piped
 
 for (const [name, { alone, field, list }] of Object.entries(FALLBACKS))
   test(`a fallback for a single value is refused: ${name}`, (t) => {
-    const message = /drops the stored field "plan" and returns a fallback; make the schema accept.* set;/;
+    const message = /field "plan" and returns a fallback; make the schema accept.* set and keepTtl: true;/;
     t.throws(() => writeBack(field, { plan: 'enterprise' }), { message });
     t.throws(() => writeBack(list, ['pro', 'enterprise']), { message: /field "1"|same \(1: / });
     t.throws(() => writeBack(alone, 'enterprise'), { message: /stored value|read back the same/ });
@@ -178,7 +178,7 @@ test('a stored null is refused if a fallback or a coercion replaces it', (t) => 
     z.coerce.number(),
     z.coerce.string(),
   ];
-  const message = /drops the stored field "seats" and returns a fallback; .*\.nullable\(\)/;
+  const message = /drops the stored field "seats" and returns a fallback; .*\.nullable\(\).* keepTtl: true;/;
   for (const seats of fields) {
     t.throws(() => writeBack(z.object({ seats }), { seats: null }), { message });
     t.deepEqual(writeBack(z.object({ seats: seats.nullable() }), { seats: null }), { seats: null });
