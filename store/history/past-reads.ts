@@ -33,7 +33,7 @@ import { decodeEntry } from '../reads/entries.js';
 import type { Store } from '../store.js';
 import { Erasures } from './erasures.js';
 import { undoChanges } from './format-4-reads.js';
-import { findDeletedKeys, findVersions, splitAfter } from './versions.js';
+import { findDeletedKeys, findVersions, splitAfter, type DeletedKeys } from './versions.js';
 import { futureRevisionError, type Moment, type ReadResult, type StoredEntry } from '../queries.js';
 import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 
@@ -127,17 +127,17 @@ async function scanPartAt(
   let rest: RowBounds | undefined = bounds;
   for (let { limit } = range; rest !== undefined; limit = STEP_ROWS) {
     const current = await state.scanStored({ ...rest, reverse, limit, bytesMax });
-    const isUnchanged = isCurrent(await checkKept(state, at), at);
+    const extent = await checkKept(state, at);
     const last = current.more ? current.entries.at(-1)?.[0] : undefined;
     let entries = current.entries.filter((row) => findDelete(pending, ...row) === undefined);
     let through = last;
-    if (!isUnchanged) {
+    if (!isCurrent(extent, at)) {
       const scanned = last === undefined ? rest : splitAfter(rest, last, reverse).passed;
-      const deleted = await findDeletedKeys(state, scanned, { at, reverse, limit });
+      const deleted = await findDeletedKeys(state, scanned, { at, newest: extent.newest, reverse, limit });
       const covered =
         deleted.through === undefined ? scanned : splitAfter(scanned, deleted.through, reverse).passed;
       const within = entries.filter(([row]) => row >= covered.gte && row < covered.lt);
-      const found = await rewind(state, within, deleted.keyRows, at);
+      const found = await rewind(state, within, deleted, at);
       entries = reverse ? found.reverse() : found;
       through = deleted.through ?? last;
     }
@@ -155,11 +155,11 @@ async function scanPartAt(
 async function rewind(
   state: StateReads,
   current: readonly StateRow[],
-  deleted: readonly Row[],
+  deleted: DeletedKeys,
   at: number,
 ): Promise<StateRow[]> {
   const unchanged: StateRow[] = [];
-  const changed = new Set(deleted);
+  const changed = new Set(deleted.keyRows);
   for (const entry of current) {
     const [row, record] = entry;
     if (identifyRecord(record).etcdRevision <= at) {
@@ -168,7 +168,7 @@ async function rewind(
       changed.delete(row);
     } else if (etcdRevisionOf(decodeMetadata(record).created) <= at) changed.add(row);
   }
-  const versions = await findVersions(state, [...changed], at);
+  const versions = await findVersions(state, [...changed], at, deleted.versionRows);
   await checkKept(state, at);
   return [...unchanged, ...versions].sort(([one], [other]) => (one < other ? -1 : 1));
 }

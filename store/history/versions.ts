@@ -3,11 +3,19 @@
  * etcd.
  */
 
+import {
+  decodeChangeRow,
+  HISTORY_ROWS,
+  historyRow,
+  isFormat5,
+} from '../../state-machine/kv/layout/change-rows.js';
+import { indexOfRevision } from '../../state-machine/kv/layout/etcd-revision.js';
 import { identifyRecord } from '../../state-machine/kv/layout/records.js';
 import {
   decodeDeletionRow,
   decodeVersion,
   deletionRowsIn,
+  versionRow,
   versionRowsOf,
   versionsFrom,
 } from '../../state-machine/kv/layout/version-rows.js';
@@ -18,6 +26,9 @@ import type { StateReads } from '../reads/state-reads.js';
 const ROWS_PER_SEEK = 16;
 const SEEKS_AT_ONCE = 32;
 const SCAN = { rowsMax: 1000, bytesMax: 1024 * 1024 };
+/** How many bytes of changes a search may read instead of one row of its work. */
+const CHANGE_BYTES_PER_ROW = 256;
+const CHANGE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Splits a range behind `row`, in the direction of the scan. */
 export function splitAfter(
@@ -29,26 +40,50 @@ export function splitAfter(
   return { passed: { gte, lt: `${row}\0` }, rest: { gte: `${row}\0`, lt } };
 }
 
-interface DeletedKeys {
+export interface DeletedKeys {
   /** Every key that was deleted after `at`, and perhaps a few others. */
   readonly keyRows: readonly Row[];
   /** The search has ended early, after this key. */
-  readonly through?: Row;
+  readonly through?: Row | undefined;
+  /** The rows of the range's versions of `at`, by key, if the search has come across them. */
+  readonly versionRows?: ReadonlyMap<Row, Row>;
 }
 
-/** Searches a range of keys, until it has found about `limit` of them. */
+interface DeletionQuery {
+  readonly at: number;
+  /** The revision of the newest change, if that is known. */
+  readonly newest: number | undefined;
+  readonly reverse: boolean;
+  readonly limit: number;
+}
+
+/**
+ * Searches a range of keys, until it has found about `limit` of them. A range whose keys keep
+ * expiring has the marks of the whole history, and needs a seek for each version. So once that work
+ * exceeds the number of entries after `at`, the search tries to read their changes instead.
+ */
 export async function findDeletedKeys(
   state: StateReads,
   keys: RowBounds,
-  { at, reverse, limit }: { readonly at: number; readonly reverse: boolean; readonly limit: number },
+  query: DeletionQuery,
 ): Promise<DeletedKeys> {
+  const { at, newest = Infinity, reverse, limit } = query;
   const found = new Set<Row>();
+  let marksRead = 0;
+  let workMax = Math.max(SCAN.rowsMax, indexOfRevision(newest) - indexOfRevision(at));
   let rest = keys;
   for (let rows = Math.max(limit, ROWS_PER_SEEK); ; rows *= 2) {
     const page = { reverse, limit: Math.min(rows, SCAN.rowsMax), bytesMax: SCAN.bytesMax };
     const { entries, more } = await state.scan({ ...deletionRowsIn(rest), ...page });
     const marks = entries.map(([row]) => decodeDeletionRow(row));
     for (const { keyRow, etcdRevision } of marks) if (etcdRevision > at) found.add(keyRow);
+    marksRead += marks.length;
+    const work = marksRead + ROWS_PER_SEEK * found.size;
+    if (work >= workMax) {
+      const changed = await findChangedKeys(state, keys, query, work * CHANGE_BYTES_PER_ROW);
+      if (changed !== undefined) return changed;
+      workMax = 4 * work;
+    }
     const last = marks.at(-1)?.keyRow;
     if (!more || last === undefined) return { keyRows: [...found] };
     // The next page skips the last key's remaining marks. In reverse those are its newer marks, so
@@ -59,17 +94,48 @@ export async function findDeletedKeys(
   }
 }
 
+/** Finds the keys whose version of `at` has ended. Undefined if the changes exceed `bytes`. */
+async function findChangedKeys(
+  state: StateReads,
+  { gte, lt }: RowBounds,
+  { at, reverse, limit }: DeletionQuery,
+  bytes: number,
+): Promise<DeletedKeys | undefined> {
+  const since = { ...HISTORY_ROWS, gte: historyRow(indexOfRevision(at + 1)) };
+  const bytesMax = Math.min(bytes, CHANGE_BYTES_MAX);
+  const { entries, more } = await state.scan({ ...since, limit: Infinity, bytesMax });
+  if (more) return undefined;
+  const versionRows = new Map<Row, Row>();
+  // Only the last entry before format 5 can have an older row, with no change after `at`.
+  for (const [, record] of entries.filter(([, row]) => isFormat5(row)))
+    for (const { keyRow, replaced } of decodeChangeRow(record))
+      if (replaced !== undefined && replaced.etcdRevision <= at && keyRow >= gte && keyRow < lt)
+        versionRows.set(keyRow, versionRow(keyRow, replaced));
+  const changed = [...versionRows.keys()].sort();
+  const keyRows = (reverse ? changed.reverse() : changed).slice(0, limit);
+  return { keyRows, through: changed.length > limit ? keyRows.at(-1) : undefined, versionRows };
+}
+
 /**
- * The replaced records that these keys had at that revision, by the row of the key. One scan serves
- * many keys while their versions lie close together; the others take a seek each.
+ * The replaced records that these keys had at that revision, by the row of the key. One read serves
+ * all keys in `versionRows`, and one scan many keys while their versions lie close together. The
+ * others take a seek each.
  */
 export async function findVersions(
   state: StateReads,
   keyRows: readonly Row[],
   at: number,
+  versionRows?: ReadonlyMap<Row, Row>,
 ): Promise<Map<Row, Buffer>> {
   const found = new Map<Row, Buffer>();
-  let rest = keyRows.toSorted();
+  const known = keyRows.filter((row) => versionRows?.has(row));
+  const stored =
+    known.length === 0 ? [] : await state.getStored(known.map((row) => versionRows?.get(row) ?? ''));
+  for (const [index, row] of known.entries()) {
+    const version = stored[index] && decodeVersion(stored[index]);
+    if (version !== undefined && version.endedAt > at) found.set(row, version.record);
+  }
+  let rest = keyRows.filter((row) => !found.has(row)).sort();
   while (rest.length > 1) {
     const limit = Math.min(4 * rest.length, SCAN.rowsMax);
     const settled = await scanVersions(state, rest, { at, limit }, found);

@@ -6,11 +6,12 @@ import { revisionOfHistoryRow } from '../../../state-machine/kv/layout/change-ro
 import { isHistoryRow } from '../../../state-machine/kv/history.js';
 import { compareKeys, keyRow } from '../../../state-machine/kv/key-order.js';
 import { lastEtcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
+import { decodeHeader } from '../../../state-machine/kv/layout/records.js';
 import type { KeyOp } from '../../../state-machine/operation.js';
 import { HISTORY_TRIMMED_ROW, KEY_ROWS, decodeCount } from '../../../state-machine/kv/rows.js';
 import type { StateRow } from '../../../persistence/state-store.js';
 import { readHistory } from '../../../store/history/history-reader.js';
-import { readExtent, scanAt } from '../../../store/history/past-reads.js';
+import { readExtent, scanAt, walkAt } from '../../../store/history/past-reads.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import { readHistoryTail, type SideReads } from '../../../snapshot/content/history-tail.js';
 import { startCluster, type ClusterOptions } from '../../server/cluster.js';
@@ -178,4 +179,44 @@ longTest('a revision from before the upgrade is listed in byte order, until it i
   }
   await run(service.compact(lastEtcdRevisionOf(revision + 1)));
   await t.throwsAsync(list(false), { code: 'revision-compacted' });
+});
+
+longTest('a read of the recent past takes few accesses, however many keys its range has had', async (t) => {
+  const { node, stateStore, run, commit } = await start();
+  const keysOf = (round: number): string[] => KEYS.slice(0, 500).map((key) => `${key}/${round}`);
+  const replace = (round: number): Promise<number> =>
+    commit([
+      ...keysOf(round).map((key) => setOf(key, 'v')),
+      ...keysOf(round - 1).map((key): KeyOp => ({ op: 'delete', key })),
+    ]);
+  let revision = 0;
+  for (let round = 0; round <= 20; round += 1) revision = await replace(round);
+  await commit([setOf('a/0007/20', 'other')]);
+  await replace(21);
+  await commit(
+    keysOf(21)
+      .slice(100)
+      .map((key): KeyOp => ({ op: 'delete', key })),
+  );
+  let accesses = 0;
+  const state = new StateReads(
+    {
+      getMany: (...args) => stateStore.getMany(...args),
+      scan: (...args) => {
+        accesses += 1;
+        stateStore.scan(...args);
+      },
+    },
+    node,
+  );
+  for (const reverse of [false, true]) {
+    accesses = 0;
+    const found: string[] = [];
+    const visit = ([row, record]: StateRow) => found.push(`${row} ${decodeHeader(record).revision}`) > 0;
+    const range = { ...KEY_ROWS, reverse, limit: Infinity, bytesMax: Infinity, visit };
+    await run(walkAt(state, range, { revision }, 300));
+    const wanted = keysOf(20).map((key) => `${keyRow(key)} ${revision}`);
+    t.deepEqual(found, reverse ? wanted.reverse() : wanted);
+    t.true(accesses <= 30, `${accesses} scans`);
+  }
 });
