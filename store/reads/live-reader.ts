@@ -15,7 +15,7 @@ import { decodeCount, type Row, type RowBounds } from '../../state-machine/kv/ro
 import type { Scan } from '../../persistence/state-store.js';
 import { readRecordsAt } from '../history/past-reads.js';
 import { planExpiry } from '../maintenance/due-keys.js';
-import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
+import { isExpired, type ListQuery, type ListResult, type ReadResult } from '../queries.js';
 import type { Expire, Store } from '../store.js';
 import { rowRangesOf } from './range-reader.js';
 import type { Reader } from './reader.js';
@@ -51,11 +51,8 @@ export class LiveReader {
    * is. A stale page, or one at a cursor's revision, omits its expired keys instead.
    */
   async list(query: ListQuery, expire?: Expire): Promise<ListResult> {
-    if (query.at !== undefined && query.forTxn === true) {
-      const page = await unlessError('revision-compacted', this.#reader.list({ ...query, isCurrent: true }));
-      if (page?.entries.some(isExpired) === false) return { ...page, revision: query.at.revision };
-      return this.list({ ...query, at: undefined, preferredRevision: undefined }, expire);
-    }
+    if (query.at !== undefined && query.forTxn === true)
+      return { ...(await this.#reader.list({ ...query, isCurrent: true })), revision: query.at.revision };
     if (query.at !== undefined && query.isCurrent !== true) return this.#reader.list(query);
     // Counts, folders and offsets cover keys that are never read, so look up the expired ones
     // first.
@@ -168,8 +165,4 @@ function endBeforeExpired(page: ListResult, earlier: ListResult, { reverse }: Li
   if (end < 0) return page;
   const entries = page.entries.slice(0, end);
   return { ...page, entries, more: true, lastKey: entries.at(-1)?.key ?? earlier.lastKey };
-}
-
-function isExpired(entry: StoredEntry | undefined): boolean {
-  return entry?.ttlMs === 0 && endsAtDeadline(entry.key);
 }

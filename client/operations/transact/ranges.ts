@@ -35,24 +35,28 @@ export interface Page {
 
 /**
  * The page has a later revision than `revision` if that is compacted, or one of its keys has
- * expired since. With `isPast`, it has that revision, and such keys too.
+ * expired since. With `pastOrigin`, the node of the earlier reads, the page is a stale one, which
+ * has that revision and such keys too.
  */
 export async function fetchPage(
   root: Namespace<Uint8Array>,
   { limit, reverse, keysOnly, ...bounds }: PageQuery,
   revision: string | undefined,
   options: CallOptions,
-  isPast = false,
+  pastOrigin?: string,
 ): Promise<Page> {
-  const flags = { reverse: String(reverse), keysOnly: String(keysOnly), forTxn: String(!isPast) };
+  const flags = { reverse: String(reverse), keysOnly: String(keysOnly), forTxn: 'true' };
   // Only a verbose entry names its lease.
   const query = { ...bounds, ...flags, verbose: String(!keysOnly), limit: String(limit), revision };
   const read = (body: ResponseBody, origin: string) => ({
     origin,
     ...decodePage('', body, (entry) => (keysOnly ? keyOf('', entry) : entryOf(root, entry))),
   });
-  const operation = createOperation('list', { query, claims: [orderByRange('follow', bounds)] }, read);
-  const page = await callBatched(root, operation, query, options);
+  const claims = [orderByRange('follow', bounds)];
+  const stale = { query: { ...query, consistency: 'stale' }, claims, preferred: pastOrigin };
+  const page = await (pastOrigin === undefined
+    ? callBatched(root, createOperation('list', { query, claims }, read), query, options)
+    : root.request('list', stale, read, options));
   return { ...page, more: page.cursor !== null };
 }
 

@@ -76,6 +76,7 @@ export class Snapshot {
 
   readPage(query: PageQuery): Promise<Page> {
     return this.#enqueue(async () => {
+      if (this.#isPast) return this.#readPastPage(query);
       const page = await this.#send((limits) => fetchPage(this.#root, query, this.#revision, limits));
       const { entries, more, revision } = page;
       this.#origin = page.origin;
@@ -85,10 +86,15 @@ export class Snapshot {
       this.#revision ??= revision;
       const isUsable = revision === this.#revision || (await this.#advance([])) !== undefined;
       this.#mayRestart = false;
-      return isUsable
-        ? page
-        : this.#send((limits) => fetchPage(this.#root, query, this.#revision, limits, true));
+      return isUsable ? page : this.#readPastPage(query);
     });
+  }
+
+  async #readPastPage(query: PageQuery): Promise<Page> {
+    const origin = this.#origin ?? '';
+    const page = await this.#send((limits) => fetchPage(this.#root, query, this.#revision, limits, origin));
+    // A node of 0.18.0 shows the current keys instead, if one of the page's has expired.
+    return page.revision === this.#revision ? page : this.#restart();
   }
 
   /** One request at a time, so that none sees an older state than the first. */
@@ -169,7 +175,10 @@ export class Snapshot {
       return latest.found;
     }
     this.#isPast = true;
-    if (!this.#mayRestart) return undefined;
+    return this.#mayRestart ? this.#restart() : undefined;
+  }
+
+  #restart(): never {
     this.isOutdated = true;
     const message = 'one key expired and others changed, so the transaction is restarting';
     throw createError({ code: 'check-failed', message, retryable: true });

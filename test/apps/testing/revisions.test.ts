@@ -78,6 +78,29 @@ test('a commit deletes the expired key that its count has missed', async (t) => 
   t.deepEqual(keys, ['shop/door']);
 });
 
+test("a run that stays at its revision still knows its listed keys' TTLs", async (t) => {
+  const cluster = simulateCluster({ seed: 1 });
+  const [kv, other] = [cluster.client(), cluster.client()];
+  const listed: string[] = [];
+  const updating = cluster.until(async () => {
+    await kv
+      .atomic()
+      .set('first/1', '')
+      .set('next/1', '', { ttlMs: 60_000 })
+      .set('next/2', '', { ttlMs: 100 })
+      .commit();
+    await kv.transact(async (tx) => {
+      await tx.count({ prefix: 'first/' });
+      await other.set('first/2', '');
+      await cluster.sleep(200);
+      for await (const { key } of tx.list({ prefix: 'next/' })) listed.push(key);
+      tx.set('next/1', 'changed');
+    });
+  });
+  await t.throwsAsync(updating, { message: /has a TTL, which tx.set would remove/ });
+  t.deepEqual(listed, ['next/1', 'next/2']);
+});
+
 test('a mirror that lags never stops between an erased write and its successor', async (t) => {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });
   const [kv, reader] = [cluster.client(), cluster.client()];
