@@ -8,7 +8,7 @@ import { invalidParams, RPC_CODES, RpcError } from '../../../../server/rpc/conne
 import { longTest, tableTest } from '../../../support/size.js';
 import type { Operation } from '../../linearizability/history.js';
 import { setSyncTime } from '../liveness/scene.js';
-import { acknowledged, finish, leaderOf, pass, until } from '../scripted-run.js';
+import { acknowledged, finish, leaderOf, pass, until, type Run } from '../scripted-run.js';
 import { Client } from '../workload/client.js';
 import { overload, startLoadedCluster, type LoadedCluster, type LoadOptions } from './loaded-cluster.js';
 
@@ -254,29 +254,72 @@ longTest(
   },
 );
 
+/** Starts clients that mostly read from a lease. */
+function startLeaseReaders({ cluster }: LoadedCluster): Run {
+  const history: Operation[] = [];
+  const clients = ['c1', 'c2', 'c3'].map(
+    (id, at) =>
+      new Client(id, {
+        world: cluster.world,
+        network: cluster.network,
+        hosts: cluster.hostList,
+        random: new Random(at),
+        history,
+        pace: { requestTimeoutMs: 500, thinkMs: 30, leaseShare: 0.9 },
+        blobShare: 0,
+        oracle: cluster.oracle,
+        fail: (error) => cluster.fail(error),
+      }),
+  );
+  for (const client of clients) client.start();
+  return { cluster, history, clients, asked: [] };
+}
+
 for (const [name, [, withinMs, inject]] of Object.entries(SICK_LEADERS))
   longTest(`lease reads stay linearizable while a leader that ${name} hands over`, async (t) => {
     const scene = await startLoadedCluster({ seed: 2 });
     const { cluster } = scene;
-    const history: Operation[] = [];
-    const clients = ['c1', 'c2', 'c3'].map(
-      (id, at) =>
-        new Client(id, {
-          world: cluster.world,
-          network: cluster.network,
-          hosts: cluster.hostList,
-          random: new Random(at),
-          history,
-          pace: { requestTimeoutMs: 500, thinkMs: 30, leaseShare: 0.9 },
-          blobShare: 0,
-          oracle: cluster.oracle,
-          fail: (error) => cluster.fail(error),
-        }),
-    );
-    for (const client of clients) client.start();
+    const run = startLeaseReaders(scene);
     inject(scene);
     await until(cluster, 'a transfer', 3 * withinMs, () => cluster.handovers.transfers === 1);
     await pass(cluster, 1500);
-    t.notThrows(() => finish({ cluster, history, clients, asked: [] }));
-    t.true(acknowledged(history) > 10);
+    t.notThrows(() => finish(run));
+    t.true(acknowledged(run.history) > 10);
+  });
+
+type Disrupt = (scene: LoadedCluster, successor: Host) => void;
+
+const DISRUPTIONS: Record<string, Disrupt> = {
+  'the old leader is paused': ({ leader }) => leader.pause(1000),
+  'the old leader hears nothing more': ({ cluster, leader, followers }) =>
+    followers.forEach(({ id }) => cluster.network.cut(id, leader.id)),
+  'the successor is paused': (_, successor) => successor.pause(1000),
+  'the successor dies': ({ cluster }, successor) => cluster.crash(successor),
+  'the successor is removed': ({ leader }, { id }) =>
+    leader.arrive(({ service }) => void service.changeCluster({ type: 'remove', id }).catch(() => undefined)),
+};
+
+for (const [name, disrupt] of Object.entries(DISRUPTIONS))
+  longTest(`a handover ends with a working leader and no stale read if ${name}`, async (t) => {
+    const scene = await startLoadedCluster({ nodes: 5 });
+    const { cluster, leader, followers } = scene;
+    const { state } = leader.node!;
+    const { term } = state;
+    const run = startLeaseReaders(scene);
+    // A leader with a slow disk still holds its lease when it hands over.
+    setSyncTime(leader, 500);
+    await until(cluster, 'a transfer', 3000, () => cluster.handovers.transfers === 1);
+    setSyncTime(leader, 1);
+    const to = state.current.role === 'leader' ? state.current.transfer?.to : undefined;
+    disrupt(
+      scene,
+      followers.find(({ id }) => id === to)!,
+    );
+    await until(cluster, 'a commit in a later term', 3000, () => {
+      const { log } = cluster.leader()?.node?.state ?? state;
+      return log.termAt(log.commit)! > term;
+    });
+    await pass(cluster, 1200);
+    t.notThrows(() => finish(run));
+    t.not(cluster.leader(), undefined);
   });
