@@ -86,12 +86,13 @@ export class Raft {
       becomeFollower(state, state.term, undefined);
       return;
     }
-    const expired = state.now >= (current.transfer?.untilTick ?? Infinity) ? current.transfer : undefined;
-    if (expired?.isFinal === true) {
-      abdicate(state, expired);
-      return;
+    if (current.transfer !== undefined && state.now >= current.transfer.untilTick) {
+      if (current.transfer.isFinal) {
+        abdicate(state, current.transfer);
+        return;
+      }
+      current.transfer = undefined;
     }
-    if (expired !== undefined) current.transfer = undefined;
     const due = state.now >= state.heartbeatTick;
     if (due) {
       state.heartbeatTick = state.now + state.options.heartbeatTicks;

@@ -1,7 +1,7 @@
 /** Names a sick node: one that is stalled, or that had to hand over the leadership. */
 
 import { formatDuration } from '../../../api/format/format-duration.js';
-import type { HandoverCause } from '../../node/watchdog/handover.js';
+import type { LastHandover } from '../../node/watchdog/handover.js';
 import { PERIOD_MS, SLOW_ALARM, type StalledMs } from './slow-call-log.js';
 
 const HANDOVER_SHOWN_MS = 15 * 60_000;
@@ -15,18 +15,12 @@ const HANDOVER_CAUSES = {
   'large-packets': ['its network link dropped large packets', 'Check the MTU on the path to it.'],
 } as const;
 
-type Handover = {
-  readonly from: string;
-  readonly cause: HandoverCause;
-  readonly ageMs: number;
-};
-
 export interface StallFacts {
   readonly id: string;
   /** For each of the periods that `SLOW_ALARM` looks at. Absent before 0.19.0. */
   readonly stalls?: readonly StalledMs[];
   /** The latest transfer away from a sick leader. Its voters know it too, in case it is cut off. */
-  readonly handover?: Handover | undefined;
+  readonly handover?: (Omit<LastHandover, 'atMs'> & { readonly ageMs: number }) | undefined;
 }
 
 export const isStalled = ({ notRunning, disk }: StalledMs): boolean => notRunning + disk >= PERIOD_MS / 2;
