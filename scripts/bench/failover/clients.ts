@@ -6,8 +6,8 @@ import { KVClient } from 'quorumkv-client';
 import { PATHS } from '../../../api/paths.js';
 import { ETCD_CLIENT, startTool } from './tools.js';
 
-/** Makes one call, and resolves with whether it succeeded. */
-export type Client = (operation: 'set' | 'get', key: string) => Promise<boolean>;
+/** Makes one call, and resolves with whether it succeeded. A `get` ignores the value. */
+export type Client = (operation: 'set' | 'get', key: string, value: string) => Promise<boolean>;
 
 type OnEvent = (key: string) => void;
 
@@ -29,8 +29,8 @@ function waitForWatchRequest(): Promise<unknown> {
 
 export async function connectSdk(endpoints: readonly string[], onEvent: OnEvent): Promise<Client> {
   const kv = new KVClient([...endpoints]);
-  const call: Client = (operation, key) =>
-    (operation === 'set' ? kv.set(key, key) : kv.get(key)).then(
+  const call: Client = (operation, key, value) =>
+    (operation === 'set' ? kv.set(key, value) : kv.get(key)).then(
       () => true,
       () => false,
     );
@@ -57,9 +57,9 @@ export async function connectEtcd(endpoints: readonly string[], onEvent: OnEvent
     if (kind === 'event') onEvent(argument);
     else resolvers[Number(argument)]?.(kind === 'ok');
   });
-  return (operation, key) =>
+  return (operation, key, value) =>
     new Promise((resolve) => {
-      send(`${resolvers.length} ${operation} ${key}`);
+      send(`${resolvers.length} ${operation} ${key} ${value}`);
       resolvers.push(resolve);
     });
 }

@@ -1,6 +1,6 @@
-// `etcd-client ENDPOINT...`: etcd's Go client, driven by clients.ts. It reads lines of "ID set KEY"
-// and "ID get KEY", and prints "ok ID" or "failed ID" for each. It also prints "event KEY" for each
-// event of a watch that starts on the first endpoint.
+// `etcd-client ENDPOINT...`: etcd's Go client, driven by clients.ts. It reads lines of
+// "ID set|get KEY VALUE", and prints "ok ID" or "failed ID" for each. It also prints "event KEY"
+// for each event of a watch that starts on the first endpoint.
 package main
 
 import (
@@ -44,10 +44,10 @@ func retry(attempt func(context.Context) error) string {
 	return "failed"
 }
 
-func call(client *clientv3.Client, id, operation, key string) {
+func call(client *clientv3.Client, id, operation, key, value string) {
 	fmt.Println(retry(func(ctx context.Context) (err error) {
 		if operation == "set" {
-			_, err = client.Put(ctx, key, key)
+			_, err = client.Put(ctx, key, value)
 		} else {
 			_, err = client.Get(ctx, key)
 		}
@@ -96,6 +96,6 @@ func main() {
 	go watch(client, status.Header.MemberId)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
-		go call(client, words[0], words[1], words[2])
+		go call(client, words[0], words[1], words[2], words[3])
 	}
 }

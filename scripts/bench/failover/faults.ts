@@ -1,7 +1,7 @@
 /** The faults, in the order of the table. Each lasts until its trial ends. */
 
 import type { ClusterNode } from '../../launcher/cluster.js';
-import { ANY_IP, CLIENT_IP, cutLink, dropClientConnections, getIp } from './network.js';
+import { ANY_IP, CLIENT_IP, cutLink, degradeLink, dropClientConnections, getIp } from './network.js';
 
 interface Targets {
   readonly nodes: readonly ClusterNode[];
@@ -25,6 +25,14 @@ export interface Fault {
 const CRASH_SECONDS = 6;
 /** Long enough for etcd's client, which abandons a silent connection after 10 s. */
 const SILENCE_SECONDS = 12;
+
+function pauseRepeatedly(node: ClusterNode, pauseMs: number, runMs: number): void {
+  node.process.signal('SIGSTOP');
+  setTimeout(() => {
+    node.process.signal('SIGCONT');
+    setTimeout(() => pauseRepeatedly(node, pauseMs, runMs), runMs);
+  }, pauseMs);
+}
 
 export const FAULTS: readonly Fault[] = [
   {
@@ -59,6 +67,41 @@ export const FAULTS: readonly Fault[] = [
     inject: ({ leader }) => leader.process.signal('SIGSTOP'),
   },
   {
+    name: 'throttle',
+    title: 'the leader gets a tenth of a core',
+    seconds: SILENCE_SECONDS,
+    detail: 'medianWriteMs',
+    inject: ({ leader }) => pauseRepeatedly(leader, 90, 10),
+  },
+  {
+    name: 'swap',
+    title: 'the leader runs for 0.1 s in every 0.8 s',
+    seconds: SILENCE_SECONDS,
+    detail: 'medianWriteMs',
+    inject: ({ leader }) => pauseRepeatedly(leader, 700, 100),
+  },
+  {
+    name: 'delay',
+    title: "the leader's link adds 100 ms each way",
+    seconds: SILENCE_SECONDS,
+    detail: 'medianWriteMs',
+    inject: ({ leader }) => degradeLink(getIp(leader), { delayMs: 100 }),
+  },
+  {
+    name: 'loss',
+    title: "the leader's link loses 20% of packets",
+    seconds: SILENCE_SECONDS,
+    detail: 'medianWriteMs',
+    inject: ({ leader }) => degradeLink(getIp(leader), { lossPercent: 20 }),
+  },
+  {
+    name: 'mtu',
+    title: "the leader's link drops large packets",
+    seconds: SILENCE_SECONDS,
+    detail: 'medianWriteMs',
+    inject: ({ leader }) => degradeLink(getIp(leader), { packetBytesMax: 1400 }),
+  },
+  {
     name: 'client-cut',
     title: "only the client can't reach the leader",
     seconds: SILENCE_SECONDS,
@@ -66,10 +109,10 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'slow-disk',
-    title: "the leader's syncs take 900 ms",
+    title: "the leader's syncs take 500 ms",
     seconds: SILENCE_SECONDS,
     detail: 'medianWriteMs',
-    inject: ({ leader, setSyncMs }) => setSyncMs(leader, 900),
+    inject: ({ leader, setSyncMs }) => setSyncMs(leader, 500),
   },
   {
     name: 'stalled-disk',

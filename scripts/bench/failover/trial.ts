@@ -14,6 +14,9 @@ import { calculateFigures, type TimedCall, type Figures } from './figures.js';
 import { startMachines } from './machines.js';
 
 const CALL_INTERVAL_MS = 50;
+/** Every tenth write needs more than one packet, so that a link that drops large packets shows. */
+const CALLS_PER_LARGE_WRITE = 20;
+const LARGE_VALUE = 'x'.repeat(2000);
 const WARM_UP_MS = 2000;
 /** Keeps the fault from always arriving at the same phase of a heartbeat or keep-alive. */
 const JITTER_MS = 1000;
@@ -26,7 +29,10 @@ function startLoad(client: Client, calls: TimedCall[]): void {
   setInterval(() => {
     const isWrite = calls.length % 2 === 0;
     const call: TimedCall = { operation: isWrite ? 'set' : 'get', startMs: performance.now() };
-    void client(call.operation, String(isWrite ? calls.length : 0)).then((hasSucceeded) =>
+    const key = String(isWrite ? calls.length : 0);
+    // All reads get the first write's value, which stays small.
+    const isLarge = calls.length > 0 && calls.length % CALLS_PER_LARGE_WRITE === 0;
+    void client(call.operation, key, isLarge ? LARGE_VALUE : key).then((hasSucceeded) =>
       Object.assign(call, { hasSucceeded, endMs: performance.now() }),
     );
     calls.push(call);

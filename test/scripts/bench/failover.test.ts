@@ -45,7 +45,7 @@ test('the tables show medians with their range, and the README quotes the gaps',
   );
   for (const line of [
     '| the leader is killed | 0.4 s (0.3 to 0.9) | 1.5 s | 4 (3 to 9) | 15 |',
-    "| median write when the leader's syncs take 900 ms | 40 ms (30 to 90) | 150 ms |",
+    "| median write when the leader's syncs take 500 ms | 40 ms (30 to 90) | 150 ms |",
     '| longest watch delay when the leader loses power | 0.8 s (0.6 to 1.8) | 3.0 s |',
   ])
     t.true(lines.includes(line), line);
