@@ -82,7 +82,7 @@ export class Handover {
   }
 
   /**
-   * @param candidates the voters to ask, with the best successor first
+   * @param candidates the voters to ask; for a slow disk, with the best successor first
    * @param stall absent for a slow disk
    */
   async request(candidates: readonly NodeId[], delayMs: number, stall?: Stall): Promise<void> {
@@ -99,10 +99,13 @@ export class Handover {
       if (answer === false) this.#nextRequestMs.set(cause, nowMs + RETRY_MS);
       return answer === true;
     });
-    const to = candidates.find((id) => permits.includes(id));
     const { current } = state;
-    if (to === undefined || state.term !== term || current.role !== 'leader' || current.transfer) return;
-    if (node.transfer(to, true) !== 'taken') return;
+    if (state.term !== term || current.role !== 'leader' || current.transfer) return;
+    // Among voters with equally long logs, the first to answer is probably the nearest.
+    const matchOf = (id: NodeId): number => current.progress.get(id)?.match ?? 0;
+    const ranked = stall ? permits.toSorted((a, b) => matchOf(b) - matchOf(a)) : candidates;
+    const to = ranked.find((id) => permits.includes(id));
+    if (to === undefined || node.transfer(to, true) !== 'taken') return;
     this.#permittedMs = clock.nowMs();
     this.#pending = { from: state.id, cause, atMs: this.#permittedMs };
     onTransfer(to, cause, delayMs);

@@ -212,6 +212,16 @@ longTest('a leader whose link is slow finishes sending a snapshot before it hand
   await until(cluster, 'a transfer', 3000, () => cluster.handovers.transfers === 1);
 });
 
+for (const at of [0, 1])
+  longTest(`an idle leader that isn't running prefers a near follower to far follower ${at}`, async (t) => {
+    const { cluster, leader, followers } = await startLoadedCluster({ everyMs: 60_000 });
+    cluster.network.degradeLink(followers[at]!.id, { delayMs: 40 });
+    await pass(cluster, 500);
+    leader.processor.dutyCycle(10, 90);
+    await until(cluster, 'a new leader', 5000, () => followers.includes(cluster.leader()!));
+    t.is(leaderOf(cluster).id, followers[1 - at]!.id);
+  });
+
 longTest('an embedded leader still hands over for its disk', async (t) => {
   const { cluster, leader } = await startLoadedCluster({ isEmbedded: true });
   setSyncTime(leader, 500);
