@@ -31,16 +31,14 @@ import { raftStatusOf, type RaftStatus } from './raft-status.js';
 import { ReadIndexWaiters, type ProposalOutcome, type ReadIndexOutcome } from './proposals/waiters.js';
 import { NEXT_INTERVAL, Scheduler, type Task } from './scheduler.js';
 import { Ticker } from './ticker.js';
-import { Handover } from './watchdog/handover.js';
-import { StallMeter } from './watchdog/stall-meter.js';
-import { SLOW_WRITE_TIMEOUTS, Watchdog } from './watchdog/watchdog.js';
+import { Watchdog } from './watchdog/watchdog.js';
 import { TICK_MS } from './raft-options.js';
 import { AwaitableValue } from './awaitable-value.js';
 
 export class Node implements Inbox {
   readonly store: Store;
-  readonly handover: Handover;
-  readonly stalls: StallMeter;
+  readonly handover: Watchdog['handover'];
+  readonly stalls: Watchdog['stalls'];
   readonly #ports: NodePorts;
   readonly #options: NodeOptions;
   readonly #events: NodeEvents;
@@ -99,20 +97,13 @@ export class Node implements Inbox {
       drive: (action) => this.#drive(() => action(this.#core)),
       compact: (index, done) => this.#compact(index, done),
     });
-    const { clock, link } = ports;
-    const stalls = new StallMeter(
-      this.state,
-      clock,
-      SLOW_WRITE_TIMEOUTS * options.watchdog.diskStallTimeoutMs,
-    );
-    const handover = new Handover({ node: this, clock, link, stalls, onTransfer: events.handedOver });
-    this.stalls = stalls;
-    this.handover = handover;
+    const watchdog = new Watchdog(options.watchdog, { ...ports, ...events, core: this.#core, node: this });
+    this.stalls = watchdog.stalls;
+    this.handover = watchdog.handover;
     this.#ticker = new Ticker(options, {
       core: this.#core,
       clock: ports.clock,
-      watchdog: new Watchdog(options.watchdog, { ...link, ...events, core: this.#core, handover, stalls }),
-      stalls,
+      watchdog,
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,

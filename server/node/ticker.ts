@@ -22,14 +22,12 @@ import type { LogWriter } from './log-writer.js';
 import type { NodeOptions } from './options.js';
 import { CATCH_UP_TICKS_MAX } from './raft-options.js';
 import { SLEEP_MS_MAX } from './scheduler.js';
-import type { StallMeter } from './watchdog/stall-meter.js';
 import type { Watchdog } from './watchdog/watchdog.js';
 
 export interface TickerParts {
   readonly core: Pick<Raft, 'state' | 'clock' | 'tick'>;
   readonly clock: Pick<Clock, 'nowMs' | 'background'>;
-  readonly watchdog: Pick<Watchdog, 'check'>;
-  readonly stalls: StallMeter;
+  readonly watchdog: Pick<Watchdog, 'check' | 'stalls'>;
   readonly logWriter: Pick<LogWriter, 'appendingSinceMs'>;
   readonly logClock: Pick<LogClock, 'run' | 'runLonger' | 'setStalled'>;
   readonly snapshots: Pick<NodeSnapshots, 'tick' | 'nextTickMs' | 'isSending'>;
@@ -89,7 +87,7 @@ export class Ticker {
   beforeReady(nowMs: number): void {
     this.catchUp(nowMs);
     this.#checkCommits();
-    this.#parts.stalls.timeRounds(nowMs);
+    this.#parts.watchdog.stalls.timeRounds(nowMs);
     const hasTicked = this.#parts.core.state.now !== this.#checkedTick;
     if (!hasTicked || this.#phase !== 'sleeping' || this.#isOverdue(nowMs)) return;
     this.#checkStalls(nowMs, 0, 0);
@@ -101,13 +99,13 @@ export class Ticker {
     const phase = this.#phase;
     // Don't replace an overdue timer, since its lateness is how a pause of the process is detected.
     if (phase === 'stopped' || (phase === 'sleeping' && this.#isOverdue(nowMs))) return;
-    const { core, snapshots, stalls } = this.#parts;
+    const { core, snapshots, watchdog } = this.#parts;
     if (this.#mayRest()) {
       if (phase !== 'resting') this.#rest(nowMs);
       return;
     }
     if (phase === 'resting') this.#endRest(nowMs);
-    const needsEveryTick = snapshots.isSending || nowMs < stalls.watchfulUntilMs;
+    const needsEveryTick = snapshots.isSending || nowMs < watchdog.stalls.watchfulUntilMs;
     const ticks = needsEveryTick ? 1 : Math.max(1, countTicksToSleep(core.state, this.#sleepTicksMax));
     // Under load there are many iterations per tick, so the timer is postponed only once per tick.
     const mayPostpone = core.state.now > this.#sleep.fromTick;
@@ -172,9 +170,9 @@ export class Ticker {
   }
 
   #checkStalls(nowMs: number, sleptMs: number, lateMs: number): void {
-    const { watchdog, stalls, logWriter, snapshots } = this.#parts;
+    const { watchdog, logWriter, snapshots } = this.#parts;
     const writingMs = nowMs - (logWriter.appendingSinceMs ?? nowMs);
-    stalls.sample(nowMs, lateMs, writingMs);
+    watchdog.stalls.sample(nowMs, lateMs, writingMs);
     watchdog.check(sleptMs, writingMs, snapshots.isSending);
   }
 

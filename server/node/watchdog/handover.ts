@@ -34,7 +34,7 @@ export interface HandoverParts extends Pick<FitnessParts, 'stalls'> {
   readonly node: Pick<Raft, 'state' | 'transfer'>;
   readonly clock: Clock;
   readonly link: HandoverQuery;
-  readonly onTransfer: (to: NodeId, cause: HandoverCause, delayMs: number) => void;
+  readonly handedOver: (to: NodeId, cause: HandoverCause, delayMs: number) => void;
 }
 
 export class Handover {
@@ -86,7 +86,7 @@ export class Handover {
    * @param stall absent for a slow disk
    */
   async request(candidates: readonly NodeId[], delayMs: number, stall?: Stall): Promise<void> {
-    const { node, clock, link, onTransfer } = this.#parts;
+    const { node, clock, link, handedOver } = this.#parts;
     const { state } = node;
     const { term } = state;
     const cause = stall?.cause ?? 'slow-disk';
@@ -108,7 +108,7 @@ export class Handover {
     if (to === undefined || node.transfer(to, true) !== 'taken') return;
     this.#permittedMs = clock.nowMs();
     this.#pending = { from: state.id, cause, atMs: this.#permittedMs };
-    onTransfer(to, cause, delayMs);
+    handedOver(to, cause, delayMs);
   }
 
   #isLimited(term: Term): boolean {

@@ -9,16 +9,16 @@ import type { Raft } from '../../../raft/raft.js';
 import { TICK_MS } from '../raft-options.js';
 import { BlockedCommits } from './blocked-commits.js';
 import { DiskTimes } from './disk-times.js';
-import type { FitnessParts, Stall } from './fitness.js';
-import type { Handover } from './handover.js';
+import type { Stall } from './fitness.js';
+import { Handover, type HandoverParts } from './handover.js';
 import { PacketProbe } from './packet-probe.js';
-import type { StallMeter } from './stall-meter.js';
+import { StallMeter } from './stall-meter.js';
 
 /**
  * A leader hands over after one slow write, a streak of slow writes, a level of the stall meter, or
  * unanswered pings. All are multiples of `diskStallTimeout`, so that one setting tolerates more.
  */
-export const SLOW_WRITE_TIMEOUTS = 0.4;
+const SLOW_WRITE_TIMEOUTS = 0.4;
 const SLOW_STREAK_TIMEOUTS = 0.6;
 const STALL_LEVEL_TIMEOUTS = 0.3;
 const PING_TIMEOUTS = 0.15;
@@ -38,20 +38,18 @@ export interface WatchdogOptions {
   readonly isEmbedded?: boolean | undefined;
 }
 
-export interface WatchdogParts extends Pick<FitnessParts, 'ping'> {
+export interface WatchdogParts extends Omit<HandoverParts, 'stalls'> {
   readonly core: Raft;
-  readonly handover: Handover;
-  readonly stalls: StallMeter;
   /** See `NodeEvents.unfit`. */
   readonly unfit: (why: string | undefined) => void;
 }
 
 export class Watchdog {
+  readonly stalls: StallMeter;
+  readonly handover: Handover;
   readonly #options: WatchdogOptions;
   readonly #core: Raft;
   readonly #unfit: WatchdogParts['unfit'];
-  readonly #handover: Handover;
-  readonly #stalls: StallMeter;
   readonly #probe: PacketProbe;
   readonly #times: DiskTimes;
   readonly #blockedCommits: BlockedCommits;
@@ -59,13 +57,13 @@ export class Watchdog {
   /** A transfer was requested since the disk stalled. */
   #handedOver = false;
 
-  constructor(options: WatchdogOptions, { core, handover, stalls, ping, unfit }: WatchdogParts) {
+  constructor(options: WatchdogOptions, { core, unfit, ...parts }: WatchdogParts) {
     this.#options = options;
     this.#core = core;
     this.#unfit = unfit;
-    this.#handover = handover;
-    this.#stalls = stalls;
-    this.#probe = new PacketProbe({ state: core.state, ping });
+    this.stalls = new StallMeter(core.state, parts.clock, SLOW_WRITE_TIMEOUTS * options.diskStallTimeoutMs);
+    this.handover = new Handover({ ...parts, stalls: this.stalls });
+    this.#probe = new PacketProbe({ state: core.state, ping: parts.link.ping });
     this.#times = new DiskTimes(core.state);
     const blockedTicks = (BLOCKED_COMMIT_TIMEOUTS * options.diskStallTimeoutMs) / TICK_MS;
     this.#blockedCommits = new BlockedCommits(core.state, blockedTicks);
@@ -105,12 +103,12 @@ export class Watchdog {
   #checkSlowDisk(writingMs: number): void {
     const ticks = this.#options.diskStallTimeoutMs / TICK_MS;
     if (this.#times.isSlowerThanFollowers(SLOW_WRITE_TIMEOUTS * ticks, SLOW_STREAK_TIMEOUTS * ticks))
-      void this.#handover.request(this.#times.listFasterVoters(), writingMs);
+      void this.handover.request(this.#times.listFasterVoters(), writingMs);
   }
 
   #checkStalls(isSendingSnapshot: boolean): void {
     const { diskStallTimeoutMs } = this.#options;
-    const { recent, levelMs, lossLevelMs, lateTick, fastestRoundMs } = this.#stalls;
+    const { recent, levelMs, lossLevelMs, lateTick, fastestRoundMs } = this.stalls;
     const request = (
       cause: Stall['cause'],
       delayMs: number,
@@ -119,7 +117,7 @@ export class Watchdog {
       // The snapshot may be what fills the link, and each new leader would send it from the start.
       if (isSendingSnapshot && cause === 'slow-link') return;
       const cores = mayLackCpu ? recent.cores : 0;
-      void this.#handover.request(successors(this.#core.state), delayMs, { cause, delayMs, cores });
+      void this.handover.request(successors(this.#core.state), delayMs, { cause, delayMs, cores });
     };
     const pingMs = PING_TIMEOUTS * diskStallTimeoutMs + PING_ROUND_TRIPS * fastestRoundMs;
     // A lossy link delays some pings too, but not because of their size.
