@@ -13,7 +13,7 @@ import { createLeaderLink } from '../rpc/leader-link.js';
 import { HostProbes } from '../node/host-probes.js';
 import { Reclaimer } from '../node/maintenance/reclaimer.js';
 import { Node } from '../node/node.js';
-import type { NodeEvents } from '../node/options.js';
+import type { NodeEvents, NodePorts } from '../node/options.js';
 import type { HandoverCause } from '../node/watchdog/handover.js';
 import type { Recovered } from '../../persistence/recovery.js';
 import { TICK_MS } from '../node/raft-options.js';
@@ -43,9 +43,10 @@ export interface AssembledNode extends Services {
 export function assembleNode(parts: NodeParts, recovered: Recovered): AssembledNode {
   const readTimeOfDay = (): Promise<number> => services.timeOfDay.read();
   const store = createStore(parts, recovered.applied, (): Node => node, readTimeOfDay);
-  const { node, snapshots } = createNode(parts, store, recovered, (applied) =>
-    services.verification.applied(applied),
-  );
+  const { node, snapshots } = createNode(parts, store, recovered, {
+    applied: (entries) => services.verification.applied(entries),
+    isUploadingBackup: (): boolean => backups?.isUploading === true,
+  });
   const services = createServices(parts, node, snapshots);
   const wallMs = (): number => services.timeOfDay.estimateMs();
   const backups = parts.target && createBackups({ ...parts, wallMs }, node, snapshots, parts.target);
@@ -105,7 +106,7 @@ function createNode(
   parts: NodeParts,
   store: Store,
   { seed }: Recovered,
-  applied: NonNullable<NodeEvents['applied']>,
+  { applied, isUploadingBackup }: Required<Pick<NodeEvents & NodePorts, 'applied' | 'isUploadingBackup'>>,
 ): { readonly node: Node; readonly snapshots: Snapshots } {
   const { clock, disk, peers, events, tuning, logger } = parts;
   const { config } = parts.settings;
@@ -119,6 +120,7 @@ function createNode(
       logStore: disk.logStore,
       store,
       snapshots: (host) => (created.snapshots = disk.createSnapshots(host)),
+      isUploadingBackup,
     },
     {
       raft: withHostProbes(parts),

@@ -107,6 +107,7 @@ export class Node implements Inbox {
       logWriter: this.#logWriter,
       logClock: this.#logClock,
       snapshots: this.#snapshots,
+      isUploadingBackup: ports.isUploadingBackup,
       livenessChanged: () => this.wakeTasks(),
       processReady: () => this.#processReady(),
     });

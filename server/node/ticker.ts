@@ -31,6 +31,7 @@ export interface TickerParts {
   readonly logWriter: Pick<LogWriter, 'appendingSinceMs'>;
   readonly logClock: Pick<LogClock, 'run' | 'runLonger' | 'setStalled'>;
   readonly snapshots: Pick<NodeSnapshots, 'tick' | 'nextTickMs' | 'isSending'>;
+  readonly isUploadingBackup: () => boolean;
   /** The node has found a live leader, or has lost it. */
   readonly livenessChanged: () => void;
   /** Runs an iteration of the event loop. */
@@ -170,10 +171,10 @@ export class Ticker {
   }
 
   #checkStalls(nowMs: number, sleptMs: number, lateMs: number): void {
-    const { watchdog, logWriter, snapshots } = this.#parts;
+    const { watchdog, logWriter, snapshots, isUploadingBackup } = this.#parts;
     const writingMs = nowMs - (logWriter.appendingSinceMs ?? nowMs);
     watchdog.stalls.sample(nowMs, lateMs, writingMs);
-    watchdog.check(sleptMs, writingMs, snapshots.isSending);
+    watchdog.check(sleptMs, writingMs, snapshots.isSending || isUploadingBackup());
   }
 
   /** Counts ticks, so that a pause of this process isn't taken for a stall. */

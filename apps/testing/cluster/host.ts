@@ -5,6 +5,8 @@
  */
 
 import { OLDEST_SERVED_FORMAT } from '../../../api/served-format.js';
+import { TIMING } from '../../../backup/archiver/parts.js';
+import type { Target } from '../../../backup/targets/target.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { memberOf } from '../../../membership/configuration.js';
@@ -22,6 +24,7 @@ import type { Roster } from '../../../server/rpc/methods/identity.js';
 import type { Identity } from '../../../server/members/address-book.js';
 import { snapshotErrorOf } from '../../../snapshot/errors.js';
 import type { StoreService } from '../../../server/service/store-service.js';
+import { identityCodec } from '../memory/identity-codec.js';
 import type { SnapshotSettings } from '../memory/snapshots.js';
 import type { ControlPlane } from './control-plane.js';
 import { controlPlane, rosterOf } from './control-plane.js';
@@ -100,6 +103,8 @@ export class Host {
   olderFormat: number | undefined;
   /** Whether the node shares its process with an application, from its next start. */
   isEmbedded = false;
+  /** Where the node writes automatic backups, from its next start. */
+  backupTarget: Target | undefined;
   /** Its removal was requested. */
   isLeaving = false;
   /** Local milliseconds per simulated millisecond. */
@@ -343,10 +348,15 @@ export class Host {
       randomInt: (min, max) => this.#random.integer(min, max - 1),
       logger: { ...SILENT_LOGGER, warn: (fields: unknown) => this.#onWarning(fields) },
       disk: opened,
+      target: this.backupTarget,
       isEmbedded: this.isEmbedded,
       peers: peersWithoutHello({ roster, transport, control }, formatOf),
       events: this.#events(generation),
-      tuning: { ...TUNING, ...(this.olderFormat !== undefined && { oldestServedFormat: 1 }) },
+      tuning: {
+        ...TUNING,
+        archive: { timing: TIMING, segmentCodec: identityCodec(queueMicrotask) },
+        ...(this.olderFormat !== undefined && { oldestServedFormat: 1 }),
+      },
     };
     const assembled = assembleNode(parts, opened.recovered);
     const { node } = assembled;

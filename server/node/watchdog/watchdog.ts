@@ -71,7 +71,8 @@ export class Watchdog {
 
   /**
    * Called after ticks. The event loop may have been blocked for `sinceLastMs`, and the disk has
-   * been writing for `writingMs`. Takes one action at a time.
+   * been writing for `writingMs`. `isSendingSnapshot` includes the upload of a full backup. Takes
+   * one action at a time.
    */
   check(sinceLastMs: number, writingMs: number, isSendingSnapshot: boolean): void {
     const { diskStallTimeoutMs, loopStallTimeoutMs } = this.#options;

@@ -1,12 +1,17 @@
 /** Which faults make a leader hand over, and which must not. */
 
+import { setImmediate } from 'node:timers/promises';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { RARE_SNAPSHOTS } from '../../../../apps/testing/memory/snapshots.js';
 import { Random } from '../../../../apps/testing/random.js';
+import { FULL_FOLDER } from '../../../../backup/names.js';
+import type { Target } from '../../../../backup/targets/target.js';
 import type { HandoverCause } from '../../../../server/node/watchdog/handover.js';
 import { invalidParams, RPC_CODES, RpcError } from '../../../../server/rpc/connection/errors.js';
+import { sleep } from '../../../../system/clock.js';
 import { longTest, tableTest } from '../../../support/size.js';
 import type { Operation } from '../../linearizability/history.js';
+import { openBucket, type Bucket } from '../lifecycle/bucket.js';
 import { setSyncTime } from '../liveness/scene.js';
 import { acknowledged, finish, leaderOf, pass, until, type Run } from '../scripted-run.js';
 import { Client } from '../workload/client.js';
@@ -209,6 +214,25 @@ longTest('a leader whose link is slow finishes sending a snapshot before it hand
   );
   t.is(cluster.handovers.transfers, 0);
   t.true(tookMs > 3000, `the snapshot took only ${tookMs} ms`);
+  await until(cluster, 'a transfer', 3000, () => cluster.handovers.transfers === 1);
+});
+
+longTest('a leader whose link is slow finishes uploading a full backup before it hands over', async (t) => {
+  const bucket: Bucket = new Map();
+  const target = openBucket(bucket);
+  const openBackupTarget = (host: Host): Target => ({
+    ...target,
+    async put(name, content, call) {
+      if (name.startsWith(FULL_FOLDER)) await sleep(host.clock, 10_000, call?.signal);
+      await target.put(name, content, call);
+    },
+  });
+  const { cluster, leader } = await startLoadedCluster({ openBackupTarget });
+  cluster.network.degradeLink(leader.id, { delayMs: 100 });
+  const hasFullBackup = (): boolean => [...bucket.keys()].some((name) => name.startsWith(FULL_FOLDER));
+  // The backup's stream uses `process.nextTick`, so each event needs a whole event loop iteration.
+  t.true(await cluster.run(cluster.world.nowMs + 30_000, hasFullBackup, setImmediate));
+  t.is(cluster.handovers.transfers, 0);
   await until(cluster, 'a transfer', 3000, () => cluster.handovers.transfers === 1);
 });
 

@@ -3,6 +3,7 @@
 import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { Random } from '../../../../apps/testing/random.js';
+import type { Target } from '../../../../backup/targets/target.js';
 import { Scene, setSyncTime, type SceneOptions } from '../liveness/scene.js';
 import { leaderOf, pass } from '../scripted-run.js';
 
@@ -19,6 +20,7 @@ export interface LoadOptions extends Pick<SceneOptions, 'snapshots'> {
   readonly everyMs?: number;
   readonly slowNodeTimeoutMs?: number;
   readonly isEmbedded?: boolean;
+  readonly openBackupTarget?: (host: Host) => Target;
 }
 
 export async function startLoadedCluster(options: LoadOptions = {}): Promise<LoadedCluster> {
@@ -26,7 +28,10 @@ export async function startLoadedCluster(options: LoadOptions = {}): Promise<Loa
   const { snapshots } = options;
   const scene = new Scene(new Random(seed), { nodes, syncMsMax: 1, slowNodeTimeoutMs, snapshots });
   const { cluster } = scene;
-  for (const host of cluster.hostList) host.isEmbedded = isEmbedded;
+  for (const host of cluster.hostList) {
+    host.isEmbedded = isEmbedded;
+    host.backupTarget = options.openBackupTarget?.(host);
+  }
   await scene.start();
   for (const host of cluster.hostList) setSyncTime(host, 1);
   await scene.requireProgress(cluster.hostList);
