@@ -3,9 +3,14 @@
 import { keyFromBytes } from '../../../api/byte-keys.js';
 import { encodeCommand } from '../../../state-machine/codec/commands.js';
 import { revisionOfHistoryRow } from '../../../state-machine/kv/layout/change-rows.js';
+import type { Write } from '../../../state-machine/kv/commands/command.js';
 import { isHistoryRow } from '../../../state-machine/kv/history.js';
 import { compareKeys, keyRow } from '../../../state-machine/kv/key-order.js';
-import { lastEtcdRevisionOf } from '../../../state-machine/kv/layout/etcd-revision.js';
+import {
+  etcdRevisionOf,
+  lastEtcdRevisionOf,
+  positionOfRevision,
+} from '../../../state-machine/kv/layout/etcd-revision.js';
 import { decodeHeader } from '../../../state-machine/kv/layout/records.js';
 import type { KeyOp } from '../../../state-machine/operation.js';
 import { HISTORY_TRIMMED_ROW, KEY_ROWS, decodeCount } from '../../../state-machine/kv/rows.js';
@@ -17,6 +22,7 @@ import { readHistoryTail, type SideReads } from '../../../snapshot/content/histo
 import { startCluster, type ClusterOptions } from '../../server/cluster.js';
 import { setOf } from '../../server/requests.js';
 import { longTest } from '../../support/size.js';
+import { Model } from './model.js';
 
 async function start(options: ClusterOptions = {}) {
   const cluster = await startCluster({ size: 1, sweeping: true, ...options });
@@ -219,4 +225,55 @@ longTest('a read of the recent past takes few accesses, however many keys its ra
     t.deepEqual(found, reverse ? wanted.reverse() : wanted);
     t.true(accesses <= 30, `${accesses} scans`);
   }
+});
+
+longTest('a range with many deletions is listed as it was, also within an entry', async (t) => {
+  const { service, store, cluster, run } = await start();
+  const model = new Model();
+  const update = async (ops: readonly Write[]): Promise<number> => {
+    await service.update({ op: 'txn', checks: [], ops });
+    const at = etcdRevisionOf(store.newestChange);
+    for (const op of ops)
+      model.write(op.key, op.op === 'set' ? Buffer.from(op.value).toString() : undefined, at);
+    return at;
+  };
+  const set = (keys: string[], value: string): Write[] => keys.map((key) => setOf(key, value));
+  const remove = (keys: string[]): Write[] => keys.map((key) => ({ op: 'delete', key }));
+  const keys = KEYS.slice(0, 1200);
+  const moments = [await run(update(set(keys.slice(0, 600), 'first')))];
+  moments.push(await run(update(set(keys.slice(600), 'first'))));
+  const twice = keys.slice(100, 110);
+  moments.push(await run(update([...set(twice, 'lost'), ...set(twice, 'second')])));
+  // These share an entry.
+  const shared = keys.slice(105, 200).map(async (key) => {
+    const result = await service.update({ op: 'delete', key });
+    if (result.status !== 'deleted') throw new Error(`${key} was missing`);
+    const at = etcdRevisionOf({ revision: result.revision, commandIndex: result.commandIndex ?? 0 });
+    model.write(key, undefined, at);
+    return at;
+  });
+  const middle = (await run(Promise.all(shared)))[50]!;
+  t.true(positionOfRevision(middle).commandIndex > 0);
+  moments.push(middle);
+  const { revision } = await run(service.update({ op: 'delete-prefix', prefix: 'a/' }));
+  moments.push(etcdRevisionOf({ revision, commandIndex: 0 }));
+  for (const key of keys) model.write(key, undefined, etcdRevisionOf({ revision, commandIndex: 0 }));
+  moments.push(await run(update(set(keys.slice(1100, 1180), 'fourth'))));
+  await run(update(remove(keys.slice(1100, 1170))));
+  await cluster.clock.when(() => store.pendingDeletes.length === 0, 'the keys are purged');
+
+  const range = { start: 'a/0050', end: 'a/1175', limit: 400, bytesMax: Infinity, keysOnly: false };
+  for (const moment of moments)
+    for (const reverse of [false, true]) {
+      const query = { ...range, reverse, at: positionOfRevision(moment) };
+      const found: string[] = [];
+      for (let after: string | undefined, more = true; more;) {
+        const page = await run(service.list({ ...query, after }, 'stale'));
+        found.push(...page.entries.map(({ key, value }) => `${key}=${Buffer.from(value).toString()}`));
+        ({ more, lastKey: after } = page);
+      }
+      const inRange = model.keys(moment).filter((key) => key >= range.start && key < range.end);
+      const wanted = inRange.map((key) => `${key}=${model.get(key, moment)}`);
+      t.is(found.join(), (reverse ? wanted.reverse() : wanted).join());
+    }
 });
