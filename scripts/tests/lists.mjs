@@ -12,15 +12,14 @@ const within = (folder, names) => names.map((name) => `${folder}/${name}`);
 export const SUITES = {
   nodes: [
     ...within('server', ['http', 'etcd', 'rpc', 'overload', 'startup', 'backups', 'engine', 'restart']),
-    ...['server/embedded', 'apps/gateway', 'apps/manager', 'robustness/fuzz'],
-    ...['apps/cli/edits', 'client/mirror-rights', 'backup/restore'],
+    ...['server/embedded', 'server/access/metrics-token', 'apps/gateway', 'apps/manager', 'robustness/fuzz'],
+    ...['apps/cli/edits', 'apps/cli/slow', 'client/mirror-rights', 'backup/restore'],
   ],
-  client: ['client', 'apps/testing', 'robustness/simulation'],
   programs: [
     ...['apps/cli', 'apps/console', 'scripts', 'docs', 'configs', 'system', 'style'],
     ...['persistence', 'snapshot', 'backup'],
   ],
-  core: ['server', 'raft', 'membership', 'state-machine', 'store', 'robustness/linearizability'],
+  core: ['server', 'raft', 'membership', 'state-machine', 'store', 'client', 'apps/testing', 'robustness'],
 };
 
 /**
@@ -51,11 +50,11 @@ export const LONGEST = [
 ];
 
 /**
- * These spend most of their time waiting for leases and timers. They take turns in a process beside
- * the others, so that they keep no CPU idle.
+ * These take turns in an extra process, since they disturb the real nodes of other runs little:
+ * they mostly wait for leases and timers, or simulate their nodes in one thread.
  */
-export const WAITING = [
-  ...within('real', ['slow/backups', 'jobs/transfers']),
+export const BACKGROUND = [
+  ...['core', 'core-whole', ...within('real', ['slow/simulation', 'slow/backups', 'jobs/transfers'])],
   ...within('release', ['slow/backups', 'jobs/handlers', 'jobs/orders', 'clocks', 'sweeps/total-losses']),
   ...within('release', ['etcdctl', 'patroni', 'vault', 'recovery/examples', 'recovery/fleet']),
 ];

@@ -1,10 +1,10 @@
 /**
- * Turns the lists into runs: `{ name, files, env, options, isWaiting }`. A run is one process of
+ * Turns the lists into runs: `{ name, files, env, options }`. A run is one process of
  * ava. Its files are paths from the root of the repository, and share that process.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { LONGEST, REDUCED_SIZES, SUITES, WAITING, WHOLE } from './lists.mjs';
+import { LONGEST, REDUCED_SIZES, SUITES, WHOLE } from './lists.mjs';
 
 export const LONG_TEST_SUFFIX = ' [long]';
 
@@ -59,9 +59,7 @@ function groupIntoRuns(list, files, suiteByFile) {
   const runs = new Map();
   for (const file of new Set(files)) {
     const name = nameRun(file, suiteByFile);
-    const isWaiting = WAITING.includes(name);
-    if (!runs.has(name))
-      runs.set(name, { name, files: [], env: chooseEnvironment(list, file), options: [], isWaiting });
+    if (!runs.has(name)) runs.set(name, { name, files: [], env: chooseEnvironment(list, file), options: [] });
     runs.get(name).files.push(file);
   }
   return [...runs.values()];

@@ -11,7 +11,7 @@ interface Plan {
   selectFiles(files: readonly string[], names: readonly string[]): string[];
   planRuns(root: string, list: string): { name: string; files: string[] }[];
 }
-type Lists = Record<'LONGEST' | 'WAITING' | 'WHOLE', string[]> & {
+type Lists = Record<'LONGEST' | 'BACKGROUND' | 'WHOLE', string[]> & {
   SUITES: Record<string, string[]>;
 };
 
@@ -47,14 +47,13 @@ test('npm run test:long runs all of test/real/, and only a release runs test/rel
 });
 
 test('each name in a list has tests', async (t) => {
-  const { plan, lists, real, others } = await load();
+  const { plan, lists, others } = await load();
   const findUnused = (files: string[], names: string[]) =>
     names.filter((name) => plan.selectFiles(files, [name]).length === 0);
   t.deepEqual(findUnused(others, [...Object.values(lists.SUITES).flat(), ...lists.WHOLE]), []);
-  t.deepEqual(findUnused(real, lists.WAITING), []);
 });
 
-test('the longest runs start first', async (t) => {
+test('the longest runs start first, and each listed run exists', async (t) => {
   const { plan, lists } = await load();
   const planned = ['short', 'long', 'release'].map((list) =>
     plan.planRuns(ROOT, list).map(({ name }) => name),
@@ -64,7 +63,7 @@ test('the longest runs start first', async (t) => {
     t.deepEqual(names.slice(0, longest.length), longest);
   }
   t.deepEqual(
-    lists.LONGEST.filter((name) => !planned.flat().includes(name)),
+    [...lists.LONGEST, ...lists.BACKGROUND].filter((name) => !planned.flat().includes(name)),
     [],
   );
 });
