@@ -58,10 +58,12 @@ export class TestNode {
       ...stalls,
       ...this.raftSettings,
     };
+    // Allocating a large cache makes V8 collect the whole heap, which the suite's tests share.
+    const limits = { cacheBytes: '8MiB', ...(this.settings as { limits?: object }).limits };
     const file = `${this.dataDir}.json`;
     writeFileSync(
       file,
-      JSON.stringify({ rpcAddr: address, httpAddr: address, raft, cluster, ...this.settings }),
+      JSON.stringify({ rpcAddr: address, httpAddr: address, raft, cluster, ...this.settings, limits }),
     );
     return loadConfig(file, {});
   }

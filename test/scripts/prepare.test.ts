@@ -10,11 +10,11 @@ interface Prepare {
   readonly installReason: () => string | undefined;
   readonly removeOrphans: (outputs: string) => boolean;
 }
-const { install, installReason, removeOrphans } = (await import(
-  pathToFileURL(path.resolve('scripts/prepare.mjs')).href
-)) as Prepare;
 
-test('only compiled files without a source are removed, so that a complete build stays complete', (t) => {
+const load = () => import(pathToFileURL(path.resolve('scripts/prepare.mjs')).href) as Promise<Prepare>;
+
+test('only compiled files without a source are removed, so that a complete build stays complete', async (t) => {
+  const { removeOrphans } = await load();
   const outputs = mkdtempSync(path.join(tmpdir(), 'quorumkv-outputs-'));
   t.teardown(() => rmSync(outputs, { recursive: true }));
   const kept = ['bundle/kv.js', 'state-machine/kv/apply.js', 'ui/assets/index-D4.js'];
@@ -30,6 +30,7 @@ test('only compiled files without a source are removed, so that a complete build
 });
 
 test.serial('packages come from the cache of npm, which asks the registry only if that fails', async (t) => {
+  const { install } = await load();
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-npm-'));
   const { npm_execpath: former } = process.env;
   t.teardown(() => {
@@ -50,7 +51,8 @@ test.serial('packages come from the cache of npm, which asks the registry only i
   t.is(readFileSync(calls, 'utf8'), 'cache cache registry ');
 });
 
-test('run.mjs hands its arguments to the compiled program, as npm start does', (t) => {
+test('run.mjs hands its arguments to the compiled program, as npm start does', async (t) => {
+  const { installReason } = await load();
   t.is(installReason(), undefined, 'it would install while other tests use the packages');
   const args = ['scripts/run.mjs', 'dist/scripts/cluster.js', '--help'];
   t.regex(execFileSync(process.execPath, args, { encoding: 'utf8' }), /^Usage: npm start --/m);
