@@ -150,7 +150,7 @@ test("a revert doesn't bring back an invitation or an election's key without a n
   t.is(await kv.count(), 0);
 });
 
-test("a revert's ttlMs replaces the key's expiry and lease, and a deletion can't take one", async (t) => {
+longTest("a revert's ttlMs replaces the key's expiry and lease, and a deletion can't take one", async (t) => {
   const { admin: kv } = await start(t);
   const read = async () => {
     const { value, ttlMs, lease } = (await kv.getEntry('a', { verbose: true }))!;

@@ -1,9 +1,9 @@
 import { readdirSync } from 'node:fs';
-import { bySize, longTest, thinOut } from '../support/size.js';
+import { bySize, longTest } from '../support/size.js';
 import { TESTED_ENGINES, withEngine } from '../persistence/engines.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from './process.js';
 
-/** Each process costs a second of CPU time, so the short size starts few. */
+/** Each process costs a second of CPU time, so the short size starts none. */
 const withRocksdbIfLong = bySize({ short: longTest, long: withEngine('rocksdb-native') });
 
 const engineSetting = (engine: string): string => `storage: { engine: ${engine} }\n`;
@@ -30,8 +30,9 @@ async function put(url: string, key: string, value: string): Promise<void> {
   if (!response.ok) throw new Error(`${key} was not stored: ${await response.text()}`);
 }
 
-for (const engine of thinOut(TESTED_ENGINES, 3)) {
-  withEngine(engine).serial(`a node with ${engine} keeps its data`, async (t) => {
+for (const engine of TESTED_ENGINES) {
+  const test = engine === 'rocksdb-native' ? longTest : bySize({ short: longTest, long: withEngine(engine) });
+  test.serial(`a node with ${engine} keeps its data`, async (t) => {
     const { file, url } = await seedFile(
       temporaryDirectory(t),
       engineSetting(engine === 'rocksdb-native' ? 'auto' : engine),

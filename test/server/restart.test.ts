@@ -8,7 +8,8 @@ import { WAIT_MS } from '../support/wait-for.js';
 test.serial(
   'three nodes serve the plain routes and the SDK, before and after their leader is killed',
   async (t) => {
-    const cluster = await startCluster(t);
+    // A node with its own variables runs from `bin/kv-server.js`, as no other short test does.
+    const cluster = await startCluster(t, { env: () => ({ TZ: 'UTC' }) });
     const { http } = cluster;
     const kv = new KVClient({ endpoints: [...cluster.urls], timeoutMs: WAIT_MS });
     t.teardown(() => kv.close());
@@ -34,7 +35,9 @@ test.serial(
     await cluster.kill9(leader);
     t.is(await kv.get('kept'), 'v');
     await useKey('after', survivor);
-    t.not(await cluster.leader(), leader);
+    const successor = await cluster.leader();
+    t.not(successor, leader);
+    t.is(await cluster.stop(cluster.ids.find((id) => id !== leader && id !== successor)!), 0);
   },
 );
 

@@ -46,6 +46,12 @@ test.serial('conditions', async (t) => {
   t.is(refused.code, 1);
   t.regex(refused.stderr, /^kv: .*revision-mismatch.*\n$/);
   t.is((await kv(t, address, ['set', 'k', 'b', '--if-revision', revision])).code, 0);
+});
+
+longTest.serial('invalid conditions, and those of a delete', async (t) => {
+  const { address } = await (await startProxiedNode(t)).serve();
+  const revision = (await kv(t, address, ['set', 'k', 'a'])).stdout.toString().trim();
+  await kv(t, address, ['set', 'k', 'b']);
   t.is((await kv(t, address, ['set', 'k', 'b', '--if-revision', 'x'])).code, 1);
   t.is((await kv(t, address, ['delete', 'k', '--if-revision', revision])).code, 1);
   t.is((await kv(t, address, ['delete', 'nope', '--if-revision', '1'])).code, 2, 'there is no such key');

@@ -28,7 +28,7 @@ test('list -0 prints the keys before a key with a NUL, and then fails', async (t
   t.regex(stderr, /contains a NUL/);
 });
 
-test('tables and "key not found" mark hidden spaces, and output for scripts does not', async (t) => {
+longTest('tables and "key not found" mark hidden spaces, and output for scripts does not', async (t) => {
   const store = await startProxiedNode(t);
   const { address } = await store.serve();
   const run = async (...commands: string[]) => {

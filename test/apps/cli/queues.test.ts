@@ -64,7 +64,10 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
   ];
   t.is(printed.length, expected.length, printed.join('\n'));
   for (const [at, pattern] of expected.entries()) t.regex(printed[at]!, pattern);
+});
 
+longTest('kv queue remove needs a job that exists, or --dead', async (t) => {
+  const { origin: url } = await (await startProxiedNode(t)).serve();
   t.like(await kv(t, url, ['queue', 'remove', 'mail', 'a']), {
     code: 2,
     stderr: 'kv: the queue mail has no waiting, delayed or dead job a\n',

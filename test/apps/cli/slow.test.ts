@@ -71,7 +71,7 @@ test('slow calls of HTTP, pipelines and the etcd API are listed, and their keys 
   t.notRegex(node.log.join(), /SEGMENT/);
 });
 
-test('refused and abandoned calls are listed, but no wait and no administration', async (t) => {
+longTest('refused and abandoned calls are listed, but no wait and no administration', async (t) => {
   const { node, read, untilListed, post, useUpLimit } = await start(t);
   await Promise.all([
     node.request('/queue/wait?key=queues/q/&waitMs=100'),
@@ -90,7 +90,7 @@ test('refused and abandoned calls are listed, but no wait and no administration'
   t.deepEqual([...listed].sort(), ['get', 'pipeline get']);
 });
 
-test('the threshold is reloaded', async (t) => {
+longTest('the threshold is reloaded', async (t) => {
   const { node, read, untilListed, useUpLimit } = await start(t, '1h');
   await useUpLimit();
   t.like(await read(), { calls: [], nodes: [{ calls: 1, slowCalls: 0 }] });

@@ -1,7 +1,7 @@
 /** Flows and bulks that take several transactions. */
 
 import type { FlowJob, JobsOptions } from 'bullmq';
-import { longTest, thinOut } from '../../support/size.js';
+import { longTest } from '../../support/size.js';
 import { createFlow, createInstance, type Instance, simulate, simulateWith, TOKEN } from './instance.js';
 
 const simulateLong = simulateWith(longTest);
@@ -19,8 +19,8 @@ async function addFirstPart({ flows }: Instance, flow: FlowJob): Promise<void> {
   await flows.add({ ...flow, children }).catch(() => undefined);
 }
 
-for (const option of thinOut(['continueParentOnFailure', 'failParentOnFailure'], 2))
-  simulate(`with ${option}, a parent starts only once it has all its children`, async (t, one) => {
+for (const option of ['continueParentOnFailure', 'failParentOnFailure'])
+  simulateLong(`with ${option}, a parent starts only once it has all its children`, async (t, one) => {
     const flow = createLargeFlow({ [option]: true });
     await addFirstPart(one, flow);
     await (await one.take())!.moveToFailed(new Error('no route'), TOKEN);

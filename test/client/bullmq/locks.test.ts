@@ -25,7 +25,7 @@ simulate(
   },
 );
 
-simulate('a stalled job waits for a check that is near, but not for long', async (t, one, cluster) => {
+simulateLong('a stalled job waits for a check that is near, but not for long', async (t, one, cluster) => {
   const { worker, take } = createInstance(cluster.client(), { stalledInterval: 100, maxStalledCount: 9 });
   const { id } = await one.queue.add('job', {});
   await one.take();

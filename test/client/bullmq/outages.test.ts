@@ -68,7 +68,7 @@ simulateLong(
   },
 );
 
-simulate('what has no job to end closes soon during an outage', async (t, { kv, listen }, cluster) => {
+simulateLong('what has no job to end closes soon during an outage', async (t, { kv, listen }, cluster) => {
   const startWorker = () =>
     new Worker('mail', () => Promise.resolve(), { connection: {} }, bullmqBackend(kv));
   const earlier = [startWorker(), listen('$')];

@@ -9,7 +9,10 @@ import type { TableChecksums } from '../../../persistence/engine/table-checksums
 import { checkTables } from '../../../persistence/engine/table-checksums.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
-import { onLinux } from '../../support/needs.js';
+import { leftOut, onLinux } from '../../support/needs.js';
+import { longTest } from '../../support/size.js';
+
+const longOnLinux = process.platform === 'linux' ? longTest : leftOut;
 
 const NAMES = ['000004.sst', '000007.ldb', '000012.sst'];
 
@@ -221,7 +224,7 @@ test('a failure to write the checksums is reported', (t) =>
     await checksums.stop();
   }));
 
-onLinux('a start reads 64 MiB of the tables of an engine that verifies its blocks', (t) =>
+longOnLinux('a start reads 64 MiB of the tables of an engine that verifies its blocks', (t) =>
   inTemporaryDirectory(async (directory) => {
     const readBytes = async (): Promise<number> =>
       Number(/rchar: (\d+)/.exec(await readFile('/proc/self/io', 'utf8'))?.[1]);

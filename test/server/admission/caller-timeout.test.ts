@@ -157,7 +157,7 @@ test('a write that waits for its turn is dropped if its caller has stated a time
   t.deepEqual(await run(Promise.all(codes)), ['timeout', 'done']);
 });
 
-test('a call whose retry meets the pause after a refusal outlasts that pause', async (t) => {
+longTest('a call whose retry meets the pause after a refusal outlasts that pause', async (t) => {
   const { clientOf, clock, run } = await start(t, LIMITED);
   const kv = clientOf('ann', { timeoutMs: 200, autoPipeline: false });
   await run(overdraw(kv));

@@ -31,7 +31,7 @@ for (const autoPipeline of [true, false])
     },
   );
 
-test('a user has limits of its own, and a value larger than its limit passes', async (t) => {
+longTest('a user has limits of its own, and a value larger than its limit passes', async (t) => {
   const { clientOf, time, run } = await start(t);
   const [root, ann, bob] = [clientOf('root'), clientOf('ann'), clientOf('bob')];
   await run(root.auth.setUser('ann', { bytesPerSecond: 30 }));

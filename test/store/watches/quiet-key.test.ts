@@ -1,13 +1,12 @@
 /** A watch of one key skips the parts of the history in which only other keys have changed. */
 
-import test from 'ava';
 import { Random } from '../../../apps/testing/random.js';
 import { encodeCommand } from '../../../state-machine/codec/commands.js';
 import type { KeyOp } from '../../../state-machine/operation.js';
 import type { WatchedKeys } from '../../../store/changes.js';
 import { startCluster, type ClusterOptions } from '../../server/cluster.js';
 import { setOf } from '../../server/requests.js';
-import { longTest } from '../../support/size.js';
+import { longTest, tableTest } from '../../support/size.js';
 
 const KEY = 'a/key';
 /** These changes fill a page of the history. The keys' versions sort on both sides of `KEY`'s. */
@@ -48,8 +47,8 @@ longTest("a watch of one key doesn't read the changes of other keys until its ne
   t.true(reads <= 7, `${reads} reads`);
 });
 
-for (const format of [4, undefined])
-  test(`it gets the same events as a watch of its prefix; format ${format ?? 'current'}`, async (t) => {
+for (const format of [undefined, 4])
+  tableTest(`it gets the same events as a watch of its prefix; format ${format ?? 'current'}`, async (t) => {
     const { service, node, run, commit, catchUp } = await start(
       format === undefined ? {} : { formats: new Map([['n1', format]]) },
     );

@@ -23,7 +23,7 @@ const rangeOf = (folder: string) => ({
 });
 const SMALL_KEYS = bySize({ short: 200, long: 2500 });
 /** Of 1 MiB each: far more than a client that does not read lets a node send. */
-const LARGE_KEYS = 40;
+const LARGE_KEYS = bySize({ short: 0, long: 40 });
 
 const started = shared(async (t) => {
   const [nodes, [addr = '']] = await Promise.all([testNodes(t, 1), freeAddresses(1)]);
@@ -111,12 +111,16 @@ longTest.serial('a RangeStream stays at its revision while its client is slow', 
   t.is(rest.at(-1)!.kvs[0]!.value.length, 1 << 20);
 });
 
-test.serial('a RangeStream has only the keys that its user may read, and ends with the rights', async (t) => {
+/** Creates a user who may read the prefix, and resolves with its token. */
+async function addReader(kv: KVClient, name: string, prefix: string): Promise<string> {
+  await kv.auth.setRole(name, { rules: [{ prefix, right: 'read' }] });
+  await kv.auth.setUser(name, { roles: [name] });
+  return (await kv.auth.createToken(name)).token;
+}
+
+test.serial('a RangeStream has only the keys that its user may read', async (t) => {
   const { kv, open } = await started();
-  const rules = ['small/10', 'large/'].map((prefix) => ({ prefix, right: 'read' }) as const);
-  await kv.auth.setRole('reader', { rules });
-  await kv.auth.setUser('ada', { roles: ['reader'] });
-  const { token } = await kv.auth.createToken('ada');
+  const token = await addReader(kv, 'bob', 'small/10');
   t.like(await readAll(open('RangeStream', rangeOf('small'), token)), [{ count: 100 }]);
   await t.throwsAsync(readAll(open('RangeStream', rangeOf('other'), token)), {
     message: /PERMISSION_DENIED/,
@@ -124,6 +128,11 @@ test.serial('a RangeStream has only the keys that its user may read, and ends wi
   await t.throwsAsync(readAll(open('RangeStream', rangeOf('small'), 'wrong')), {
     message: /UNAUTHENTICATED/,
   });
+});
+
+longTest.serial('a RangeStream ends with the rights of its user', async (t) => {
+  const { kv, open } = await started();
+  const token = await addReader(kv, 'ada', 'large/');
   // The node has not read ahead of its client, so the stream is still open.
   const chunks = open('RangeStream', rangeOf('large'), token);
   await chunks.next();
