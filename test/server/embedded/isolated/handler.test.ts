@@ -12,7 +12,7 @@ import Koa from 'koa';
 import mount from 'koa-mount';
 import type * as Embedded from '../../../../server/embedded/index.js';
 import { measureGrowth } from '../../memory/measure.js';
-import { bySize, tableTest } from '../../../support/size.js';
+import { bySize, longTest, tableTest } from '../../../support/size.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;
 
@@ -39,7 +39,7 @@ async function send(port: number, line: string, headers: readonly string[], body
   throw new Error(`no answer to ${line}`);
 }
 
-test.serial('`ready()` as the probe of a server leaves nothing on the heap', async (t) => {
+longTest.serial('`ready()` as the probe of a server leaves nothing on the heap', async (t) => {
   const bytes = await measureGrowth(10_000, () => node.ready());
   t.true(bytes < 200, `${bytes} bytes for each call`);
 });

@@ -5,7 +5,7 @@ import { EventReader } from '../../../../client/calls/streams/event-reader.js';
 import { Subscription } from '../../../../client/calls/streams/subscription.js';
 import { systemClock as clientClock } from '../../../../client/clock.js';
 import { systemClock } from '../../../../system/clock.js';
-import { measureGrowth, POOL_BYTES } from '../measure.js';
+import { measureGrowth, POOL_BYTES } from '../../../server/memory/measure.js';
 
 const DAY_MS = 86_400_000;
 

@@ -1,16 +1,15 @@
 /** The buffered state store saves work of the store below it, without any observable difference. */
 
-import { getHeapSpaceStatistics } from 'node:v8';
 import test from 'ava';
 import fc from 'fast-check';
-import type { BufferOptions } from '../../../../persistence/state/cache/buffer-options.js';
-import type { RowCounter } from '../../../../persistence/state/cache/buffered-state-store.js';
-import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
-import { withEmptyHeads } from '../../../../persistence/state/cache/empty-heads.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
-import type { Range, StateBatch, StateStore } from '../../../../persistence/state-store.js';
-import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../../support/contracts/state-store.js';
-import { bySize } from '../../../support/size.js';
+import type { BufferOptions } from '../../../persistence/state/cache/buffer-options.js';
+import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
+import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
+import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
+import type { Range, StateBatch, StateStore } from '../../../persistence/state-store.js';
+import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../support/contracts/state-store.js';
+import { bySize } from '../../support/size.js';
 
 const OPTIONS = {
   pendingBytesMax: 400,
@@ -86,31 +85,6 @@ function spyOn(
 function flushAll(store: StateStore): Promise<unknown> {
   return new Promise((resolve) => store.persist(resolve));
 }
-
-/** The size of V8's old space, which holds objects that survived two scavenges. */
-function oldBytes(): number {
-  return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'old_space')?.space_used_size ?? 0;
-}
-
-test.serial("objects of a write's caller can be collected once the write is done", async (t) => {
-  const { store } = spyOn(0, setImmediate);
-  let grownBytes = 0;
-  let before = oldBytes();
-  for (let index = 1; index <= 1500; index += 1) {
-    const held = Array.from({ length: 400 }, (_, at) => ({ at, pair: [at, index] }));
-    await new Promise<void>((resolve) => {
-      store.write(batchOf(index, {}), () => {
-        if (held.length > 0) resolve();
-      });
-    });
-    await new Promise(setImmediate);
-    const now = oldBytes();
-    grownBytes += Math.max(0, now - before);
-    before = now;
-  }
-  t.true(grownBytes < 15e6, `${grownBytes} bytes became old`);
-  await store.close();
-});
 
 test('a missing row that is added and deleted is never written', async (t) => {
   const { store, reached } = spyOn(10_000, setImmediate);

@@ -1,4 +1,4 @@
-/** One host name with the addresses of several nodes. This file replaces `dns.lookup`. */
+/** One host name with the addresses of several nodes. */
 
 import dns, { type LookupAddress } from 'node:dns';
 import { once } from 'node:events';
@@ -7,15 +7,15 @@ import { type AddressInfo, connect, createServer, type LookupFunction, Socket } 
 import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
 import type { ExecutionContext } from 'ava';
-import { KEEPALIVE_COMMENTS } from '../../../api/watch-stream.js';
-import { getFromAny } from '../../../apps/cli/http.js';
-import { fakeNode, gatewayFor } from '../../apps/gateway/fake-node.js';
-import { certificates } from '../../support/certificates.js';
-import { onLinux } from '../../support/needs.js';
-import { waitFor } from '../../support/wait-for.js';
-import { QUICK } from '../helpers.js';
-import { found, hung, ok, problem, scripted, type Step, written } from '../scripted-server.js';
-import { clientWithStoppedClock } from '../stopped-clock.js';
+import { KEEPALIVE_COMMENTS } from '../../api/watch-stream.js';
+import { getFromAny } from '../../apps/cli/http.js';
+import { fakeNode, gatewayFor } from '../apps/gateway/fake-node.js';
+import { certificates } from '../support/certificates.js';
+import { onLinux } from '../support/needs.js';
+import { waitFor } from '../support/wait-for.js';
+import { QUICK } from './helpers.js';
+import { found, hung, ok, problem, scripted, type Step, written } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 // Only Linux has more than one loopback address by default.
 const test = onLinux.serial;
