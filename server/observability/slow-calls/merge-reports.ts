@@ -41,9 +41,12 @@ export function mergeReports(
     message,
     remedy,
   }));
-  // A badly stalled node can't report it, and must not leave the findings to healthier nodes.
-  for (const node of unreachable)
-    findings.push({ node, message: `${node} is stalled, down or cut off.`, remedy: 'Run kv health check.' });
+  // A badly stalled node can't report it, and must not leave the findings to healthier nodes. If
+  // most nodes are silent, the bad link may be that of the nodes that have answered.
+  const isMinority = all.length < unreachable.length;
+  const problem = isMinority ? `can't reach ${unreachable.join(', ')}` : 'is stalled, down or cut off';
+  for (const node of isMinority ? all.map(({ id }) => id) : unreachable)
+    findings.push({ node, message: `${node} ${problem}.`, remedy: 'Run kv health check.' });
   const measurements: Measurement[] = [];
   const nodes = all.map(({ id, isLeader, periods }) => {
     const shown = periods.filter((period) => overlaps(period, ...(span ?? [nowMs - 60_000, 60_000])));

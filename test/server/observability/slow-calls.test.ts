@@ -195,6 +195,14 @@ test('the report begins with the stalled node, also if the slow calls went to a 
   );
 });
 
+test("a node that reaches no majority doesn't blame the others", (t) => {
+  const { findings } = mergeReports([startLog().report()], 20, 0, ['n2', 'n3']);
+  t.deepEqual(
+    findings?.map(({ node, message }) => [node, message]),
+    [['n1', "n1 can't reach n2, n3."]],
+  );
+});
+
 test('a node that did not respond is named before one that paused in the incident', async (t) => {
   const { stall, report } = startLog();
   await stall('notRunning', 6000, 6000, 1);
