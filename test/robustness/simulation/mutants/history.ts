@@ -18,7 +18,7 @@ const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'deletion-mark-ignored',
     breaks: 'a past page has the keys that were deleted since',
-    original: 'new Set(deleted)',
+    original: 'new Set(deleted.keyRows)',
     replacement: 'new Set()',
   },
   {
