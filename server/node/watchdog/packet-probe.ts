@@ -10,10 +10,13 @@ import { TICK_MS } from '../raft-options.js';
 import type { FitnessParts } from './fitness.js';
 
 const INTERVAL_MS = 1000;
+/** After this long without a write, the pings are this far apart, to save an idle node's CPU. */
+const IDLE_INTERVAL_MS = 5000;
 
 export class PacketProbe {
   readonly #parts: Pick<FitnessParts, 'state' | 'ping'>;
   #pings = { term: 0, sentTick: 0, answered: new Set<NodeId>() };
+  #lastWrite = { index: 0, tick: 0 };
 
   constructor(parts: Pick<FitnessParts, 'state' | 'ping'>) {
     this.#parts = parts;
@@ -26,9 +29,13 @@ export class PacketProbe {
   check(timeoutMs: number, lateTick: number): boolean {
     const { state, ping } = this.#parts;
     const { term, sentTick, answered } = this.#pings;
+    const { now, log } = state;
+    if (log.applied !== this.#lastWrite.index) this.#lastWrite = { index: log.applied, tick: now };
+    const isIdle = (now - this.#lastWrite.tick) * TICK_MS >= IDLE_INTERVAL_MS;
+    const intervalMs = isIdle ? IDLE_INTERVAL_MS : INTERVAL_MS;
     const isAnswered = term !== state.term || isMajority(state, (id) => answered.has(id));
-    if ((state.now - sentTick) * TICK_MS < (isAnswered ? INTERVAL_MS : timeoutMs)) return false;
-    const next = { term: state.term, sentTick: state.now, answered: new Set([state.id]) };
+    if ((now - sentTick) * TICK_MS < (isAnswered ? intervalMs : timeoutMs)) return false;
+    const next = { term: state.term, sentTick: now, answered: new Set([state.id]) };
     this.#pings = next;
     for (const id of successors(state)) void ping(id, timeoutMs).then((has) => has && next.answered.add(id));
     return !isAnswered && lateTick < sentTick;

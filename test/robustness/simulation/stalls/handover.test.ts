@@ -246,6 +246,14 @@ for (const at of [0, 1])
     t.is(leaderOf(cluster).id, followers[1 - at]!.id);
   });
 
+longTest('an idle leader that loses its large packets is replaced within 6 s', async (t) => {
+  const { cluster, leader, followers } = await startLoadedCluster({ everyMs: 60_000 });
+  await pass(cluster, 10_000);
+  cluster.network.degradeLink(leader.id, { bytesMax: 1400 });
+  await until(cluster, 'a new leader', 6000, () => followers.includes(cluster.leader()!));
+  t.is(cluster.handovers.transfers, 1);
+});
+
 longTest('an embedded leader still hands over for its disk', async (t) => {
   const { cluster, leader } = await startLoadedCluster({ isEmbedded: true });
   setSyncTime(leader, 500);
