@@ -8,6 +8,7 @@ import { describeStalls, isStalled, stallAlarms, type StallFacts, sumStalls } fr
 
 /** So long without a slow call or a stalled node separates two incidents. */
 const INCIDENT_GAP_MS = 30_000;
+const CHECK_HEALTH = 'Run kv health check.';
 
 type Period = ReturnType<typeof reportNode>['periods'][number];
 type Span = readonly [fromMs: number, durationMs: number];
@@ -41,18 +42,23 @@ export function mergeReports(
     message,
     remedy,
   }));
-  // A badly stalled node can't report it, and must not leave the findings to healthier nodes. If
-  // most nodes are silent, the bad link may be that of the nodes that have answered.
-  const isMinority = all.length < unreachable.length;
-  const problem = isMinority ? `can't reach ${unreachable.join(', ')}` : 'is stalled, down or cut off';
-  for (const node of isMinority ? all.map(({ id }) => id) : unreachable)
-    findings.push({ node, message: `${node} ${problem}.`, remedy: 'Run kv health check.' });
+  // A badly stalled node can't report it, and must not leave the findings to healthier nodes.
+  const isAlone = all.length === 1 && unreachable.length > 1;
+  for (const node of isAlone ? [] : unreachable)
+    findings.push({ node, message: `${node} is stalled, down or cut off.`, remedy: CHECK_HEALTH });
   const measurements: Measurement[] = [];
   const nodes = all.map(({ id, isLeader, periods }) => {
     const shown = periods.filter((period) => overlaps(period, ...(span ?? [nowMs - 60_000, 60_000])));
     const stalls = shown.flatMap(({ stalledMs }) => stalledMs ?? []);
     if (stalls.some(isStalled) && !findings.some(({ node }) => node === id))
       findings.push(describeStalls(id, stalls, (ms) => `${formatDuration(ms)} in the latest incident`));
+    // If all the other nodes are silent, the bad link may be this node's own.
+    if (isAlone)
+      findings.push({
+        node: id,
+        message: `${id} can't reach ${unreachable.join(', ')}.`,
+        remedy: CHECK_HEALTH,
+      });
     const durations = shown.flatMap((period) => period.durations);
     for (const name of new Set(durations.map((one) => one.name))) {
       const parts = durations.filter((one) => one.name === name);

@@ -195,11 +195,12 @@ test('the report begins with the stalled node, also if the slow calls went to a 
   );
 });
 
-test("a node that reaches no majority doesn't blame the others", (t) => {
-  const { findings } = mergeReports([startLog().report()], 20, 0, ['n2', 'n3']);
+test("a node that reaches none of the others doesn't blame them", async (t) => {
+  const { stall, report } = startLog();
+  await stall('notRunning', 6000, 6000, 1);
   t.deepEqual(
-    findings?.map(({ node, message }) => [node, message]),
-    [['n1', "n1 can't reach n2, n3."]],
+    mergeReports([report()], 20, 6000, ['n2', 'n3']).findings?.map(({ message }) => message),
+    ['n1 was not running for 6s in the latest incident.', "n1 can't reach n2, n3."],
   );
 });
 
