@@ -5,8 +5,6 @@
  */
 
 import { OLDEST_SERVED_FORMAT } from '../../../api/served-format.js';
-import { TIMING } from '../../../backup/archiver/parts.js';
-import type { Target } from '../../../backup/targets/target.js';
 import { STATE_FORMAT } from '../../../state-machine/kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { memberOf } from '../../../membership/configuration.js';
@@ -24,7 +22,6 @@ import type { Roster } from '../../../server/rpc/methods/identity.js';
 import type { Identity } from '../../../server/members/address-book.js';
 import { snapshotErrorOf } from '../../../snapshot/errors.js';
 import type { StoreService } from '../../../server/service/store-service.js';
-import { identityCodec } from '../memory/identity-codec.js';
 import type { SnapshotSettings } from '../memory/snapshots.js';
 import type { ControlPlane } from './control-plane.js';
 import { controlPlane, rosterOf } from './control-plane.js';
@@ -103,8 +100,8 @@ export class Host {
   olderFormat: number | undefined;
   /** Whether the node shares its process with an application, from its next start. */
   isEmbedded = false;
-  /** Where the node writes automatic backups, from its next start. */
-  backupTarget: Target | undefined;
+  /** Where and how the node writes automatic backups, from its next start. */
+  backups: Pick<NodeParts, 'target' | 'tuning'> | undefined;
   /** Its removal was requested. */
   isLeaving = false;
   /** Local milliseconds per simulated millisecond. */
@@ -348,13 +345,13 @@ export class Host {
       randomInt: (min, max) => this.#random.integer(min, max - 1),
       logger: { ...SILENT_LOGGER, warn: (fields: unknown) => this.#onWarning(fields) },
       disk: opened,
-      target: this.backupTarget,
+      target: this.backups?.target,
       isEmbedded: this.isEmbedded,
       peers: peersWithoutHello({ roster, transport, control }, formatOf),
       events: this.#events(generation),
       tuning: {
         ...TUNING,
-        archive: { timing: TIMING, segmentCodec: identityCodec(queueMicrotask) },
+        ...this.backups?.tuning,
         ...(this.olderFormat !== undefined && { oldestServedFormat: 1 }),
       },
     };

@@ -3,6 +3,8 @@
 import type { SimulatedCluster } from '../../../../apps/testing/cluster/cluster.js';
 import type { Host } from '../../../../apps/testing/cluster/host.js';
 import { Random } from '../../../../apps/testing/random.js';
+import { identityCodec } from '../../../../apps/testing/memory/identity-codec.js';
+import { TIMING } from '../../../../backup/archiver/parts.js';
 import type { Target } from '../../../../backup/targets/target.js';
 import { Scene, setSyncTime, type SceneOptions } from '../liveness/scene.js';
 import { leaderOf, pass } from '../scripted-run.js';
@@ -30,7 +32,8 @@ export async function startLoadedCluster(options: LoadOptions = {}): Promise<Loa
   const { cluster } = scene;
   for (const host of cluster.hostList) {
     host.isEmbedded = isEmbedded;
-    host.backupTarget = options.openBackupTarget?.(host);
+    const archive = { timing: TIMING, segmentCodec: identityCodec(queueMicrotask) };
+    host.backups = { target: options.openBackupTarget?.(host), tuning: { archive } };
   }
   await scene.start();
   for (const host of cluster.hostList) setSyncTime(host, 1);
