@@ -323,3 +323,23 @@ longTest("the gateway adds no session to the SDK's background revocations", asyn
   t.is((await network.run(gateway(request, new AbortController().signal))).value?.status, 200);
   t.deepEqual(network.receivers(PATHS.openSession), []);
 });
+
+longTest('an enqueue that is aborted between attempts does not double the jobs sent with it', async (t) => {
+  // The first call is retried at once, and the others after about a second.
+  const backoffs: number[] = [];
+  const retry = { backoffBaseMs: 1000, backoffMaxMs: 1000 };
+  const { network, kv } = await startFaultyNetwork({ retry }, { random: () => backoffs.shift() ?? 0 });
+  const queue = kv.queue('q');
+  const aborter = new AbortController();
+  network.connectErrors.set(network.leader, new Error('refused'));
+  backoffs.push(0, 0.99, 0.99);
+  const first = queue.enqueue('first');
+  const aborted = t.throwsAsync(queue.enqueue('aborted', { signal: aborter.signal }));
+  const last = queue.enqueue('last');
+  await network.run(first);
+  network.connectErrors.clear();
+  aborter.abort();
+  await network.run(last);
+  t.like((await network.run(queue.stats())).value, { waiting: 3 });
+  t.like(await aborted, { outcome: 'unknown' });
+});
