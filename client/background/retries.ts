@@ -43,7 +43,9 @@ export function isTransient(error: unknown, { settings }: Owner): error is KVErr
   // A pinned client, as with `followReplacement: false`, never moves to the new cluster.
   if (error.code === 'wrong-cluster' && !error.retryable) return settings.pin === undefined;
   const isFromProxy = isRecord(error.cause) && 'foreignStatus' in error.cause && isForeignOutage(error);
-  return error.retryable || error.code === 'session-expired' || isFromProxy;
+  // A release that reuses its lock request's number may run out of time just after the conflict.
+  const needsNewNumber = error.code === 'session-expired' || error.code === 'session-conflict';
+  return error.retryable || needsNewNumber || isFromProxy;
 }
 
 /** The pause is random, so that clients that have failed together don't retry together. */

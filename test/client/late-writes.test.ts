@@ -343,3 +343,22 @@ longTest('an enqueue that is aborted between attempts does not double the jobs s
   t.like((await network.run(queue.stats())).value, { waiting: 3 });
   t.like(await aborted, { outcome: 'unknown' });
 });
+
+longTest(
+  'an abandoned lock is released although its number is refused just before the deadline',
+  async (t) => {
+    const { network, kv } = await startFaultyNetwork({ timeoutMs: 200 });
+    const { clock } = network.platform;
+    const aborter = new AbortController();
+    network.loseNextResponse();
+    const aborted = t.throwsAsync(kv.lock('pool', { ttlMs: 60_000, signal: aborter.signal }));
+    await network.idle(100);
+    t.not((await network.run(kv.get('pool'))).value, undefined);
+    const refusalMs = clock.nowMs() + 195;
+    network.delayMs = () => Math.max(0, refusalMs - clock.nowMs());
+    aborter.abort();
+    await network.run(aborted);
+    await network.idle(10_000);
+    t.is((await network.run(kv.get('pool'))).value, undefined);
+  },
+);
