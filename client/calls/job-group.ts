@@ -60,7 +60,8 @@ export class JobGroup implements SharedOperation {
     // A malformed request was never applied, so it can be split. After other refusals, an earlier
     // attempt may have been applied while there was still room, so the group must stay together.
     if (failure.code !== 'bad-request' && (this.mayBeApplied || call.retryState.isUncertain)) return response;
-    call.leaveGroup();
+    // Calls that are waiting for their retry leave too, or they would resend this call's job.
+    this.dissolve();
     return asBatchRefusal(failure);
   }
 }
