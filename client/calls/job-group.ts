@@ -3,6 +3,7 @@
  * operation as one command, under the sequence number of the first call.
  */
 
+import { isFinalAnswer, isThrottle } from '../transport/failure.js';
 import { asBatchRefusal, badResponse, type CallResponse } from '../transport/response.js';
 import type { SequenceNumber } from './sequence-number.js';
 import type { BatchedCall, SharedOperation } from './queued-call.js';
@@ -10,6 +11,7 @@ import type { BatchedCall, SharedOperation } from './queued-call.js';
 export class JobGroup implements SharedOperation {
   readonly body: SharedOperation['body'];
   readonly sequence: SequenceNumber | undefined;
+  wasRefused = false;
   readonly #positions: ReadonlyMap<BatchedCall, number>;
   /**
    * The number of attempts to send the group, not counting those that were certainly not applied.
@@ -36,7 +38,10 @@ export class JobGroup implements SharedOperation {
   }
 
   recordResponse(response: CallResponse): void {
-    if ('failure' in response && response.failure.outcome !== 'unknown') this.#attempts -= 1;
+    if (!('failure' in response)) return;
+    const { failure } = response;
+    if (failure.outcome !== 'unknown') this.#attempts -= 1;
+    this.wasRefused = isThrottle(failure) || (this.wasRefused && !isFinalAnswer(failure));
   }
 
   dissolve(): void {

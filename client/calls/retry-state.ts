@@ -4,7 +4,7 @@ import type { Outcome } from '../../api/errors.js';
 import { createError, type KVError } from '../errors.js';
 import type { Channel } from './attempt.js';
 import type { NodeRequest } from '../nodes/pool.js';
-import { type Failure, isThrottle } from '../transport/failure.js';
+import { type Failure, isFinalAnswer, isThrottle } from '../transport/failure.js';
 import { isFailedCondition } from '../transport/response.js';
 import { describeOutage, isReported } from '../nodes/describe-outage.js';
 import type { FailedAttempt, Operation } from './operation.js';
@@ -80,9 +80,10 @@ export class RetryState {
     return this.#isUncertain || this.#wasRefused ? 'unknown' : 'not-applied';
   }
 
-  /** Another call has sent the same write. */
-  recordUncertainty(): void {
-    this.#isUncertain = true;
+  /** The other calls of a group send the same write, so their attempts count too. */
+  learnFrom(group: { readonly mayBeApplied: boolean; readonly wasRefused: boolean } | undefined): void {
+    this.#isUncertain ||= group?.mayBeApplied === true;
+    this.#wasRefused ||= group?.wasRefused === true;
   }
 
   nodeRequest(): NodeRequest {
@@ -116,8 +117,7 @@ export class RetryState {
     if (failure.outcome === 'unknown' && this.#operation.retry !== 'read') this.#isUncertain = true;
     if (this.#mayRefuseRepetition(failure)) this.#isUncertain = true;
     if (hasNumber && isThrottle(failure)) this.#wasRefused = true;
-    // A final answer applies to every copy of the write, so the outcome is known again.
-    else if (failure.retryable === false && !failure.code.startsWith('session-')) this.#wasRefused = false;
+    else if (isFinalAnswer(failure)) this.#wasRefused = false;
   }
 
   /**

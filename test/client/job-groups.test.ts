@@ -48,6 +48,35 @@ longTest('a job that passes a quota alone does not fail the other calls of its g
   t.deepEqual(await refuseDuringBackoff('a'), { outcomes: ['applied', 'applied'], stored: ['a', 'b'] });
 });
 
+longTest('a group stays together if a limit has refused a second copy of its retry', async (t) => {
+  const backoffs: number[] = [];
+  const retry = { backoffBaseMs: 1000, backoffMaxMs: 1000 };
+  const { network, kv } = await startFaultyNetwork({ retry }, { random: () => backoffs.shift() ?? 0 });
+  const queue = kv.queue('q');
+  const aborter = new AbortController();
+  const error = {
+    code: 'rate-limited',
+    field: 'limits.operationsPerSecond',
+    retryable: true,
+  };
+  const body = Buffer.from(JSON.stringify({ ...error, outcome: 'not-applied' }));
+  network.replaceAnswer = ({ url }) =>
+    url.endsWith('/enqueue')
+      ? { kind: 'response', status: 429, headers: { 'retry-after': '1' }, body }
+      : undefined;
+  network.connectErrors.set(network.leader, new Error('refused'));
+  backoffs.push(0, 0.99, 0.99);
+  const calls = [{}, { signal: aborter.signal }, {}].map((limits, index) =>
+    readOutcome(queue.enqueue(String(index), limits)),
+  );
+  await network.idle(100);
+  network.replaceAnswer = () => undefined;
+  network.connectErrors.clear();
+  aborter.abort();
+  t.deepEqual((await network.run(Promise.all(calls))).value, ['applied', 'unknown', 'applied']);
+  t.deepEqual((await network.run(listValues(kv, 'q'))).value, ['0', '1', '2']);
+});
+
 /** Makes concurrent calls under random faults. Resolves with the outcome for each value. */
 async function enqueueWithFaults(network: FaultyNetwork, kv: KVClient, admin: KVClient, random: Random) {
   const calls = Array.from({ length: random.integer(2, 6) }, async (_, index) => {
