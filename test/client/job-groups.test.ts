@@ -77,6 +77,20 @@ longTest('a group stays together if a limit has refused a second copy of its ret
   t.deepEqual((await network.run(listValues(kv, 'q'))).value, ['0', '1', '2']);
 });
 
+longTest("a call that wakes during its group's retry still gets a new session", async (t) => {
+  const backoffs: number[] = [];
+  const retry = { backoffBaseMs: 100, backoffMaxMs: 100 };
+  const { network, kv } = await startFaultyNetwork({ retry }, { random: () => backoffs.shift() ?? 0 });
+  // The session expires meanwhile.
+  await network.idle(11 * 60_000);
+  network.connectErrors.set(network.leader, new Error('refused'));
+  network.delayMs = () => 50;
+  backoffs.push(0, 0.2);
+  const calls = ['a', 'b'].map((value) => readOutcome(kv.queue('q').enqueue(value)));
+  t.deepEqual((await network.run(Promise.all(calls))).value, ['applied', 'applied']);
+  t.deepEqual((await network.run(listValues(kv, 'q'))).value, ['a', 'b']);
+});
+
 /** Makes concurrent calls under random faults. Resolves with the outcome for each value. */
 async function enqueueWithFaults(network: FaultyNetwork, kv: KVClient, admin: KVClient, random: Random) {
   const calls = Array.from({ length: random.integer(2, 6) }, async (_, index) => {
