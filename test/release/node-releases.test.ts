@@ -29,5 +29,7 @@ for (const version of VERSIONS)
     for (const file of TEST_FILES) t.true(existsSync(path.join(ROOT, file)), file);
     const { env } = await installNode(t, version);
     t.true((await run(ROOT, ['node', '--version'], env)).startsWith(`v${version}`));
-    t.regex(await run(ROOT, [programIn(ROOT, 'ava'), '--no-color', ...TEST_FILES], env), /\d+ tests passed/);
+    const command = [programIn(ROOT, 'ava'), '--no-color', ...TEST_FILES];
+    // The short size omits most tests that start a process, including all of `server/engine`.
+    t.regex(await run(ROOT, command, { ...env, TEST_SIZE: 'long' }), /\d+ tests passed/);
   });
