@@ -1,4 +1,4 @@
-/** The tests that `npm test` runs on each engine, on the package `rocksdb`. */
+/** The tests that run on each engine, on the package `rocksdb`. */
 
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { withEngine } from '../../persistence/engines.js';
@@ -9,5 +9,6 @@ const ONLY_ROCKSDB = ['--match=*rocksdb*', '--match=!*rocksdb-native*'];
 
 withEngine('rocksdb')('the package rocksdb passes the suites of engines', async (t) => {
   const command = [programIn(ROOT, 'ava'), '--no-color', ...ONLY_ROCKSDB, ...FILES];
-  t.regex(await run(ROOT, command), /\d{2,} tests passed/);
+  // The short size runs the tests of kills and failed writes only on the first engine.
+  t.regex(await run(ROOT, command, { TEST_SIZE: 'long' }), /\d{2,} tests passed/);
 });
