@@ -19,6 +19,7 @@ import {
   fillJobs,
   fillKeptChanges,
   fillPausedTtl,
+  fillRangeExpiry,
 } from '../../real/old-data/features.js';
 import { run, temporaryFolder } from '../../real/programs.js';
 import { buildPreviousRelease, startMixed, waitForFormat } from '../../real/releases.js';
@@ -59,6 +60,7 @@ async function writeNewEntries(kv: KVClient): Promise<void> {
   await kv.queue('paused').pause();
   await kv.eraseHistory('secret');
   await fillPausedTtl(kv);
+  await fillRangeExpiry(kv);
 }
 
 async function waitUntilArchived(cluster: Cluster, revision: string): Promise<BackupsResponse> {
