@@ -147,6 +147,17 @@ test('during a conflict, the editor of a binary key keeps the newer value', asyn
   }
 });
 
+test('the editor of a text key does not advise an empty field, which would keep nothing', async (t) => {
+  const { call } = await useStore();
+  await call('POST', '/set', { key: 'banner', value: 'text' });
+  const page = await edit(t, 'banner');
+  await page.getByLabel('Value').fill(' ');
+  await call('POST', '/set', { key: 'banner', valueBase64: '/wAB' });
+  await click(page, 'Replace it');
+  t.is(await page.getByText(/^(Saved|Not saved)/).innerText(), 'Saved.');
+  t.like(await call('GET', '/get?key=banner'), { value: ' ' });
+});
+
 test('the editor refuses an expiry that is too long in its own words', async (t) => {
   const kv = (await useStore()).connect(t);
   await kv.set('lasting', 'v');

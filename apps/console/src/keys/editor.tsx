@@ -81,9 +81,10 @@ const LONG_EXPIRY: Objection = {
 /** @param latest the entry that `text` replaces, which differs from `entry` during a conflict */
 function listTextObjections(entry: Entry | undefined, latest: Entry | undefined, text: string): Objection[] {
   const json = findJsonObjection(latest?.value, text);
-  const isBinary = (entry?.valueBase64 ?? latest?.valueBase64) !== undefined;
+  // An empty field only keeps the stored value if the edit began with a binary one.
+  const canKeep = entry?.valueBase64 !== undefined;
   return [
-    ...(isBinary && /^\s+$/.test(text) ? [BLANK_OVER_BINARY] : []),
+    ...(canKeep && /^\s+$/.test(text) ? [BLANK_OVER_BINARY] : []),
     ...(json ? [json] : []),
     ...(losesLineBreaks(entry?.value ?? '', text) ? [LINE_BREAKS] : []),
   ];
