@@ -35,7 +35,7 @@ export type FitsRecord = (characters: number) => Promise<boolean>;
 export const RECORD_TOO_LONG = 'is too long: check for a missing closing quote, or raise limits.valueBytes';
 
 export const ETCD_RESPONSE =
-  'this is an etcd response: use --from-etcd, or extract its entries with "jq .kvs" and import those';
+  'this is an etcd response: use --from-etcd URL, or extract its entries with "jq .kvs" and import those';
 
 export class LineError extends Error {
   readonly line: number;
@@ -87,7 +87,7 @@ export function checkIgnorable(kind: 'column' | 'field', name: string): void {
   if (/^(ttl|timetolive|expir|lease)/.test(normalized))
     throw new Error(
       `${unknown}: use "ttlMs" for a time to live in milliseconds or "expiresAt" for a date, or ` +
-        'remove it',
+        'remove it to import the keys without an expiry',
     );
   if (/base64|b64|^encoding$/.test(normalized))
     throw new Error(`${unknown}: use "valueBase64" for binary values, or remove it`);
