@@ -24,7 +24,8 @@ const RAW_ADVICE = 'is unknown here; to get the bare value, send the header Acce
 export function explainMisplaced(error: unknown, route: DescribedRoute, { req, state }: Context): unknown {
   if (error instanceof UnknownField) {
     // Consul returns the bare value for `?raw`.
-    if (error.field === 'raw' && route.raw === 'answer') return badField('raw', RAW_ADVICE);
+    const answersBytes = route.raw === 'answer' || route.raw === 'unlisted-answer';
+    if (error.field === 'raw' && answersBytes) return badField('raw', RAW_ADVICE);
     const isInQuery = Object.hasOwn(parseParams(state.target.query), error.field);
     const place = findPlace(error.field, route, isInQuery);
     return place === undefined ? error : badField(error.field, `belongs ${place}`);

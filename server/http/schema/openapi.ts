@@ -16,8 +16,12 @@ export interface DescribedRoute extends Omit<OperationSpec, 'query' | 'body'> {
   readonly query: z.ZodObject;
   readonly headers: readonly RequestHeader[];
   readonly body: z.ZodObject | undefined;
-  /** What may be raw bytes instead of JSON; `both`: the answer has the form of the body. */
-  readonly raw?: 'body' | 'answer' | 'both';
+  /**
+   * What may be raw bytes instead of JSON; `both`: the answer has the form of the body. The document
+   * lists only the JSON of an `unlisted-answer`, since generated clients lose the type of an answer
+   * that has two media types.
+   */
+  readonly raw?: 'body' | 'answer' | 'unlisted-answer' | 'both';
   /** By status. */
   readonly answers: Readonly<Record<number, Answer>>;
   readonly etag?: true;

@@ -213,7 +213,7 @@ longTest('every valid request is answered as documented, with a body that matche
 
 test('raw bytes, in both directions', async (t) => {
   const node = await startNode(t);
-  for (const operation of ROUTES.filter(({ raw }) => raw !== undefined)) {
+  for (const operation of ROUTES.filter(({ raw }) => raw !== undefined && raw !== 'unlisted-answer')) {
     await seed(node);
     const sent = exampleOf(operation);
     if (operation.raw === 'answer') sent.headers['Accept'] = 'application/octet-stream';
@@ -227,6 +227,13 @@ test('raw bytes, in both directions', async (t) => {
     t.is(response.status, 200);
     if (operation.raw !== 'body') t.is(response.headers.get('content-type'), 'application/octet-stream');
     await assertDocumented(t, operation, response);
+  }
+});
+
+test('/get lists only JSON, so that a generated client knows the type of its answer', (t) => {
+  for (const path of ['/get', '/kv/get']) {
+    const content = at(document, 'paths', path, 'get', 'responses', '200', 'content');
+    t.deepEqual(Object.keys(content), ['application/json'], path);
   }
 });
 
