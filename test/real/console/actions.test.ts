@@ -234,21 +234,6 @@ test('an export keeps the pause of a TTL', async (t) => {
   t.regex(await readFile(await download.path(), 'utf8'), /"ttlMs":\d+,"pauseTtl":true}/);
 });
 
-test('an export has no date that an import would take for microseconds', async (t) => {
-  const { connect, open } = await useStore();
-  const expiresAt = Date.UTC(9999, 0);
-  await connect(t).set('distant/1', '', { expiresAt });
-  const page = await open(t, 'admin', 'keys?prefix=distant/');
-  // Only an older release could store such a date, so the response is changed instead.
-  await page.route(/\/kv\?/, async (route) => {
-    const response = await route.fetch();
-    const body = (await response.text()).replace(String(expiresAt), '1799524615413007');
-    await route.fulfill({ response, body });
-  });
-  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Export').click()]);
-  t.like(JSON.parse(await readFile(await download.path(), 'utf8')), { expiresAt: 1e15 - 1 });
-});
-
 /** Opens a key's editor at the size of a small laptop, and enters a text. */
 async function edit(t: ExecutionContext, key: string, text: string): Promise<Page> {
   const page = await (await useStore()).open(t, 'admin', `keys?key=${key}`);

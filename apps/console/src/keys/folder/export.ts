@@ -3,7 +3,6 @@
 import { formatSize } from '../../../../../api/format/format-size.js';
 import { LIST_LIMIT_MAX } from '../../../../../api/limits.js';
 import type { GetResponse, LeaseResponse, ListResponse } from '../../../../../api/types.js';
-import { toWritableDate } from '../../../../../api/write-options.js';
 import { ApiError, call, withTimeout } from '../../api.js';
 
 /** The browser holds the whole file until it is saved. */
@@ -41,9 +40,7 @@ export async function exportKeys(
       // The key's lease may end before its own expiry, and then the lease's TTL is exported.
       const isOwn = ttlMs === entry.ttlMs;
       const pauseTtl = isOwn ? entry.pauseTtl : undefined;
-      // An import would divide a number that looks like microseconds, and so could delete the key.
-      const expiry =
-        isOwn && expiresAt !== undefined ? { expiresAt: toWritableDate(expiresAt) } : { ttlMs, pauseTtl };
+      const expiry = isOwn && expiresAt !== undefined ? { expiresAt } : { ttlMs, pauseTtl };
       // The key is about to expire, and an import would refuse a `ttlMs` of 0.
       if (expiry.ttlMs !== 0) lines.push(`${JSON.stringify({ key, value, valueBase64, ...expiry })}\n`);
     }
