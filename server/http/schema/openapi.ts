@@ -17,9 +17,9 @@ export interface DescribedRoute extends Omit<OperationSpec, 'query' | 'body'> {
   readonly headers: readonly RequestHeader[];
   readonly body: z.ZodObject | undefined;
   /**
-   * What may be raw bytes instead of JSON; `both`: the answer has the form of the body. The document
-   * lists only the JSON of an `unlisted-answer`, since generated clients lose the type of an answer
-   * that has two media types.
+   * What may be raw bytes instead of JSON; `both`: the answer has the form of the body. The
+   * document lists only the JSON of an `unlisted-answer`, since generated clients lose the type of
+   * an answer that has two media types.
    */
   readonly raw?: 'body' | 'answer' | 'unlisted-answer' | 'both';
   /** By status. */
