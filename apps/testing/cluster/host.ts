@@ -100,7 +100,7 @@ export class Host {
   olderFormat: number | undefined;
   /** Whether the node shares its process with an application, from its next start. */
   isEmbedded = false;
-  /** The target and timing of automatic backups, from the node's next start. */
+  /** The target and timing of automatic backups. A change applies at the node's next start. */
   backups: Pick<NodeParts, 'target' | 'tuning'> | undefined;
   /** Its removal was requested. */
   isLeaving = false;

@@ -81,7 +81,7 @@ const LONG_EXPIRY: Objection = {
 /** @param latest the entry that `text` replaces, which differs from `entry` during a conflict */
 function listTextObjections(entry: Entry | undefined, latest: Entry | undefined, text: string): Objection[] {
   const json = findJsonObjection(latest?.value, text);
-  // An empty field only keeps the stored value if the edit began with a binary one.
+  // An empty field only keeps the stored value if the edit began with a binary value.
   const canKeep = entry?.valueBase64 !== undefined;
   return [
     ...(canKeep && /^\s+$/.test(text) ? [BLANK_OVER_BINARY] : []),
